@@ -125,6 +125,12 @@ check_guests() {
   return $failed
 }
 
+# compare_operator_mode KIND runs the differential tests of operator mode with a kind of keys; see test/kit/realm.
+compare_operator_mode() {
+  local tests='JWT|CalloutsSee|Pushed|Deleted|Revocation|HealthOfAn|DocumentsAndEvents|CredentialsFile|AccountsOnDemand'
+  TRELLIS_TEST_KEYS=$1 go_test -C test/compat/differential -run "$tests|SubscribeDenials|ChainedService" .
+}
+
 # kept NAME prints the paths of that file or folder in the logs of the units that a release needs.
 kept() {
   local unit

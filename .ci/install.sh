@@ -2,7 +2,7 @@
 # Installs the groups of tools that .ci/units names. Sourced by .ci/unit.
 # shellcheck disable=SC2154
 
-readonly staticcheck_version=v0.8.2 natscli_version=v0.5.0 nsc_version=v2.15.0 nats_top_version=v0.6.4
+readonly staticcheck_version=v0.8.2 natscli_version=v0.5.0 nsc_version=v2.16.0 nats_top_version=v0.6.4
 
 # The latest Rust for which conda-forge has the target wasm32-unknown-unknown.
 readonly wasm_rust_version=1.96.0
@@ -160,8 +160,7 @@ install_go_tool() {
 install_nats_tools() {
   install_go_tool "github.com/nats-io/natscli/nats@$natscli_version" || return 1
   [ "$tier" = search ] || return 0
-  install_go_tool "github.com/nats-io/nsc/v2@$nsc_version" &&
-    install_go_tool "github.com/nats-io/nats-top@$nats_top_version"
+  install_go_tool "github.com/nats-io/nats-top@$nats_top_version"
 }
 
 # install_group GROUP installs its Debian packages, and then the rest. The plugin projects in AssemblyScript use the
@@ -174,14 +173,15 @@ install_group() {
     staticcheck) install_go_tool "honnef.co/go/tools/cmd/staticcheck@$staticcheck_version" ;;
     linters) install_tools cc,python,node,rust && install_linters ;;
     cli) install_tools python,node && install_nats_tools ;;
+    nsc) install_go_tool "github.com/nats-io/nsc/v2@$nsc_version" ;;
     db) install_tools sql && install_deployment_tools ;;
     wasm)
       install_tools cc,rust,cli && install_wasm_rust &&
         in_each 'examples/guests/schema test/process/scripts/testdata' npm_install .
       ;;
-    interop) install_tools cc,rust,cli,ldap,mqtt && install_webhook_verifiers ;;
+    interop) install_tools cc,rust,cli,nsc,ldap,mqtt && install_webhook_verifiers ;;
     deploy)
-      install_tools cli,linters && install_deployment_tools &&
+      install_tools cli,nsc,linters && install_deployment_tools &&
         go tool -modfile=deploy/release/nfpm.mod -n nfpm >/dev/null
       ;;
     qemu) install_emulation_packages ;;

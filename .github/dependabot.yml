@@ -15,14 +15,12 @@ updates:
       go:
         patterns: ["*"]
     ignore:
-      - dependency-name: github.com/go-sql-driver/mysql
-        versions: [">= 1.11"]
       - dependency-name: github.com/hashicorp/raft
         update-types: ["version-update:semver-minor"]
       - dependency-name: github.com/nats-io/jwt/v2
-        versions: [">= 2.9"]
+        versions: [">= 2.10"]
       - dependency-name: github.com/nats-io/nkeys
-        versions: [">= 0.5"]
+        versions: [">= 1.0"]
 
   - package-ecosystem: github-actions
     directory: /

@@ -1,9 +1,14 @@
 package callout
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
+	"github.com/trellismq/trellis/auth-drivers/internal/inquiry"
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -36,5 +41,18 @@ var (
 
 	table = option.NewTable(
 		issuerOption, accountOption, usersOption, xkeyOption, allowedOption, accountsOption, patternsOption,
-		algorithmsOption)
+		algorithmsOption).Preflight(checkAlgorithms)
 )
+
+// checkAlgorithms refuses keys with which no login could succeed.
+func checkAlgorithms(s *option.Settings) error {
+	allowed := algorithm.Allowed(algorithmsOption.Get(s))
+	if err := allowed.CheckKey(issuerOption.Get(s)); err != nil {
+		return fmt.Errorf("auth_callout issuer: %w", err)
+	}
+	isXWing := nkeys.Algorithm(xkeyOption.Get(s)).IsPostQuantum()
+	if isXWing && !slices.ContainsFunc(algorithm.PostQuantum, allowed.Allows) {
+		return inquiry.ErrNeedsMLDSA
+	}
+	return nil
+}

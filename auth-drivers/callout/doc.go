@@ -9,6 +9,6 @@
 //
 // The driver runs last, because whether to ask the service depends on the earlier verdicts, and it must be able to
 // overrule an accept. It signs and encrypts through sdk/host and never holds the server's keys, so it also works out of
-// process. Each request has a random reply subject, so a late response is dropped. After a timeout the driver has 100
-// ms to name the account that gets the error event.
+// process. Only the post-quantum keys are its own. Each request has a random reply subject, so a late response is
+// dropped. After a timeout the driver has 100 ms to name the account that gets the error event.
 package callout

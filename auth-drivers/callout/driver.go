@@ -7,9 +7,11 @@ import (
 	"slices"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/inquiry"
 	"github.com/trellismq/trellis/internal/base/accountname"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -37,18 +39,24 @@ const defaultAccount = "$G"
 
 // Open returns an authenticator for the settings.
 func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
+	if err := checkAlgorithms(settings); err != nil {
+		return nil, err
+	}
 	a := &authenticator{
-		host: h, issuer: issuerOption.Get(settings), users: usersOption.Get(settings),
+		host: h, issuerKey: issuerOption.Get(settings), users: usersOption.Get(settings),
 		allowed: allowedOption.Get(settings), accounts: accountsOption.Get(settings),
 		patterns: patternsOption.Get(settings),
 	}
+	a.issuer = jwtread.ID(a.issuerKey)
 	a.service = inquiry.Service{
 		Account: cmp.Or(accountOption.Get(settings), defaultAccount),
 		Key:     a.issuer,
 		XKey:    xkeyOption.Get(settings),
-		Trusts:  a.trusts,
+		Users:   a.users,
+		Signer:  a.signer,
 
-		Algorithms: algorithmsOption.Get(settings),
+		Algorithms:  algorithmsOption.Get(settings),
+		PostQuantum: nkeys.Algorithm(a.issuer).IsPostQuantum(),
 	}
 	if !slices.Contains(a.accounts, a.service.Account) {
 		h.Log().Error(fmt.Sprintf("Authorization callout account %q not valid", a.service.Account))
@@ -62,11 +70,13 @@ type authenticator struct {
 	auth.NoTick
 	host     host.Host
 	service  inquiry.Service
-	issuer   string
+	issuer   string               // ID of issuerKey
 	users    []string             // bypass the callout
 	allowed  []string             // accounts delegated to the service; empty means all
 	accounts []string             // accounts that the service may bind users to
 	patterns accountname.Patterns // of further ones
+
+	issuerKey string
 }
 
 // Authenticate calls the service if the attempt is delegated to it.
@@ -124,12 +134,12 @@ func isLeafnode(attempt *auth.Attempt) bool {
 	return attempt.Type == auth.Leafnode || attempt.Type == auth.LeafnodeWS
 }
 
-// trusts implements inquiry.Service.Trusts.
-func (a *authenticator) trusts(issuer, _ string) error {
+// signer implements inquiry.Service.Signer.
+func (a *authenticator) signer(issuer, _ string) (string, error) {
 	if issuer != a.issuer {
-		return inquiry.ErrSigner
+		return "", inquiry.ErrSigner
 	}
-	return nil
+	return a.issuerKey, nil
 }
 
 // place returns the account that an issued user names in its audience. The error is an *inquiry.Refusal.
@@ -149,7 +159,7 @@ func (a *authenticator) place(user *jwt.UserClaims, attempt *auth.Attempt) (*inq
 			"No valid account %q for auth callout response on account %q: %v",
 			user.Audience, account, host.ErrNoAccount)
 	}
-	return &inquiry.Place{Account: user.Audience, Granted: &user.UserPermissionLimits}, nil
+	return &inquiry.Place{Account: user.Audience, Signer: a.issuerKey, Granted: &user.UserPermissionLimits}, nil
 }
 
 // lacksRequiredProxy reports whether the connection was already rejected for not using a trusted proxy. The service

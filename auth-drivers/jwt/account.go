@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
 	"github.com/trellismq/trellis/auth-drivers/internal/inquiry"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -25,7 +26,7 @@ func (t *trust) describe(claims *jwt.AccountClaims, now time.Time) *auth.Account
 	var signers []string
 	for _, e := range claims.Exports {
 		if e.TokenReq && signers == nil {
-			signers = append(claims.SigningKeys.Keys(), claims.Subject)
+			signers = t.activatorsOf(claims)
 		}
 		a.Exports = append(a.Exports, export(e, signers))
 	}
@@ -137,7 +138,7 @@ func (t *trust) activation(i *jwt.Import, now time.Time) *auth.Activation {
 	if i.Token == "" {
 		return nil
 	}
-	claims, err := jwt.DecodeActivationClaims(i.Token)
+	claims, err := jwtread.Activation(i.Token, nil)
 	switch {
 	case err != nil, claims.NotBefore > now.Unix(), t.algorithms.Check(i.Token) != nil:
 		return nil
@@ -147,8 +148,12 @@ func (t *trust) activation(i *jwt.Import, now time.Time) *auth.Activation {
 	case claims.Issuer == i.Account && slices.ContainsFunc(t.operators, func(o *Operator) bool { return o.Strict }):
 		return nil // issuer_account implies a signing key, and a strict operator excludes the account's own key
 	}
+	signer := claims.Issuer
+	if isPostQuantum(signer) { // only the export has the key that verifies it
+		signer = i.Token
+	}
 	return &auth.Activation{
-		Signer: claims.Issuer, Subject: string(claims.ImportSubject),
+		Signer: signer, Subject: string(claims.ImportSubject),
 		Issued: grants.Unix(claims.IssuedAt), Expires: grants.Unix(claims.Expires),
 	}
 }

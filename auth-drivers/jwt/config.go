@@ -35,7 +35,7 @@ var (
 			Doc("Account JWTs by public account key.")
 	pinnedOption = option.TextOrList("pinned_accounts").
 			Doc("Accept only users of these accounts and the system account; default: all.").
-			Check(eachKey("public account key", nkeys.IsValidPublicAccountKey))
+			Check(eachKey("account ID", nkeys.IsValidAccountID))
 	sentinelOption = option.Text("default_sentinel").
 			Doc("User JWT for clients that send none.")
 	algorithmsOption = grants.AlgorithmsOption()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
 	"github.com/trellismq/trellis/auth-drivers/internal/inquiry"
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 )
@@ -28,22 +29,31 @@ type delegation struct {
 const anyAccount = "*"
 
 // newDelegation reads an account's callout claims. users are the keys that may sign its users.
-func newDelegation(key string, claims *jwt.ExternalAuthorization, users signers) *delegation {
-	return &delegation{
-		users: claims.AuthUsers, allowed: claims.AllowedAccounts,
-		service: inquiry.Service{
-			Account: key, Key: key, XKey: claims.XKey,
-			Trusts: func(issuer, account string) error {
-				if account != "" && account != key {
-					return fmt.Errorf("auth callout response issuer account %q is not the callout account", account)
-				}
-				if _, known := users.scope(issuer); !known {
-					return inquiry.ErrSigner
-				}
-				return nil
-			},
+func newDelegation(account *jwt.AccountClaims, users signers, algorithms algorithm.Allowed) *delegation {
+	key, claims := account.Subject, &account.Authorization
+	d := &delegation{users: claims.AuthUsers, allowed: claims.AllowedAccounts}
+	d.service = inquiry.Service{
+		Account: key, Key: key, XKey: claims.XKey, Algorithms: algorithms,
+		Users: claims.AuthUsers, Authority: account.Issuer,
+		Signer: func(issuer, account string) (string, error) {
+			if account != "" && account != key {
+				return "", fmt.Errorf("auth callout response issuer account %q is not the callout account", account)
+			}
+			signer, known := users.find(issuer)
+			switch {
+			case !known:
+				return "", inquiry.ErrSigner
+			case !isPostQuantum(issuer): // working services may depend on what the next cases refuse
+			case signer.scope != nil:
+				return "", inquiry.ErrSigner
+			case account == "" && issuer != key:
+				return "", fmt.Errorf("auth callout response signed by %q must set issuer_account to the callout "+
+					"account %q", issuer, key)
+			}
+			return signer.public, nil
 		},
 	}
+	return d
 }
 
 // appliesTo reports whether a user of the account is subject to the callout.
@@ -90,11 +100,11 @@ func (a *authenticator) place(ctx context.Context, in *record, user *jwt.UserCla
 		}
 		return nil, refusal
 	}
-	scope, known := target.signers.scope(user.Issuer)
+	signer, known := target.signers.find(user.Issuer)
 	if !known {
 		return refuse(auth.BadCredentials, "User JWT issuer %q is not known", user.Issuer)
 	}
-	granted := user.UserPermissionLimits
+	granted, scope := user.UserPermissionLimits, signer.scope
 	if scope != nil {
 		granted, err = scope.apply(user, target.account)
 		if errors.Is(err, errNotEmpty) {
@@ -107,7 +117,8 @@ func (a *authenticator) place(ctx context.Context, in *record, user *jwt.UserCla
 		return refuse(auth.Revoked, "User JWT is revoked in account %q", key)
 	}
 	return &inquiry.Place{
-		Account: key, Granted: &granted, Proof: issuance{issued: user.IssuedAt, scope: scope.name()}.String(),
+		Account: key, Signer: signer.public, Granted: &granted,
+		Proof: issuance{issued: user.IssuedAt, scope: scope.name()}.String(),
 	}, nil
 }
 
@@ -139,12 +150,12 @@ func (a *authenticator) recheckIssued(ctx context.Context, before *auth.Identity
 	if err != nil {
 		return a.unresolved(before.Account, err)
 	}
-	scope, known := in.signers.scope(before.Issuer)
+	signer, known := in.signers.find(before.Issuer)
 	switch {
 	case !known:
 		return reject(auth.TermsChanged, "account %s no longer has the signing key %s",
 			in.account.Name, before.Issuer), nil
-	case scope.name() != i.scope:
+	case signer.scope.name() != i.scope:
 		return reject(auth.TermsChanged, "the scope of the signing key %s has changed", before.Issuer), nil
 	case in.revoked.IsRevoked(before.Key, time.Unix(i.issued, 0)):
 		return reject(auth.Revoked, "user %s: the JWT issued at %v is revoked", before.Key, time.Unix(i.issued, 0)), nil

@@ -45,7 +45,9 @@ func TestReaches(t *testing.T) {
 		{nil, "HOME", true}, {nil, "A", false}, {[]string{"A"}, "A", true}, {[]string{"A"}, "B", false},
 		{[]string{"*"}, "B", true}, {[]string{"A", "*"}, "B", false},
 	} {
-		d := newDelegation("HOME", &jwt.ExternalAuthorization{AllowedAccounts: test.allowed}, nil)
+		home := jwt.NewAccountClaims("HOME")
+		home.Authorization.AllowedAccounts = test.allowed
+		d := newDelegation(home, nil, nil)
 		if got := d.allowsAccount(test.account); got != test.want {
 			t.Errorf("allowed %v, reaches %s: %v", test.allowed, test.account, got)
 		}

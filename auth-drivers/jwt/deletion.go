@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -45,7 +46,7 @@ func deletionOf(claims *jwt.GenericClaims, text string) (*deletion, error) {
 	}
 	for _, item := range listed {
 		key, ok := item.(string)
-		if !ok || !nkeys.IsValidPublicAccountKey(key) {
+		if !ok || !nkeys.IsValidAccountID(key) {
 			return nil, errMalformed
 		}
 		d.accounts = append(d.accounts, key)
@@ -55,14 +56,14 @@ func deletionOf(claims *jwt.GenericClaims, text string) (*deletion, error) {
 
 // checkDeletion returns a request if it may be executed, and in any case its issuer if that can be read.
 func (a *authenticator) checkDeletion(text string) (request *deletion, issuer string, err error) {
-	claims, err := jwt.DecodeGeneric(text)
+	claims, err := jwtread.Generic(text, a.trust.issuers)
 	if err != nil {
 		return nil, "", err
 	}
 	switch err := a.store.checkDelete(); {
 	case err != nil:
 		return nil, claims.Issuer, err
-	case claims.Subject != claims.Issuer:
+	case jwtread.ID(claims.Subject) != claims.Issuer:
 		return nil, claims.Issuer, errNotSelfSigned
 	case !a.trust.mayDelete(claims.Issuer):
 		return nil, claims.Issuer, errNotTrusted

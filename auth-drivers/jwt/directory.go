@@ -97,7 +97,7 @@ func openDirectory(r *option.Settings, h host.Host, t *trust) (*directory, error
 		return nil, fmt.Errorf("directory of the account resolver: %w", err)
 	}
 	for _, file := range files {
-		if key, ok := strings.CutSuffix(file.Name(), suffix); ok && nkeys.IsValidPublicAccountKey(key) {
+		if key, ok := strings.CutSuffix(file.Name(), suffix); ok && nkeys.IsValidAccountID(key) {
 			d.indexFile(key)
 		}
 	}
@@ -133,7 +133,7 @@ func (d *directory) indexFile(key string) {
 	text, err := d.read(key)
 	var found *document
 	if err == nil {
-		found, err = readDocument(text)
+		found, err = d.trust.readDocument(text)
 	}
 	if err == nil && found.key != key {
 		err = errWrongAccount

@@ -26,8 +26,8 @@ type document struct {
 	sum       [sha256.Size]byte
 }
 
-func readDocument(text string) (*document, error) {
-	claims, err := decode(text)
+func (t *trust) readDocument(text string) (*document, error) {
+	claims, err := t.decode(text)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (a *authenticator) Save(_ context.Context, account string, text []byte, by 
 
 // saveJWT stores an account JWT, and puts it into effect if the account is in use.
 func (a *authenticator) saveJWT(account string, text []byte, by auth.Origin) (auth.Saved, error) {
-	claims, err := decode(string(text))
+	claims, err := a.trust.decode(string(text))
 	if err != nil {
 		return auth.Saved{}, err
 	}
@@ -158,7 +158,7 @@ func (a *authenticator) successor(before *record, d *document) (*record, error) 
 		return before.ended(a.host.Now()), nil
 	}
 	// Another server has taken an invalid JWT. That mistake must neither stop the account nor keep a revoked user in.
-	claims, decodeErr := decode(d.text)
+	claims, decodeErr := a.trust.decode(d.text)
 	if decodeErr != nil {
 		return nil, decodeErr
 	}

@@ -143,7 +143,7 @@ func (a *authenticator) awaitKnown(key string) *record {
 
 // fetch loads an account JWT from the store. Concurrent callers share one lookup.
 func (a *authenticator) fetch(ctx context.Context, key string) (*record, error) {
-	if !nkeys.IsValidPublicAccountKey(key) {
+	if !nkeys.IsValidAccountID(key) {
 		return nil, fmt.Errorf("%w: will only fetch valid account keys", auth.ErrUnknownAccount)
 	}
 	a.mu.Lock()
@@ -202,7 +202,7 @@ func (a *authenticator) load(ctx context.Context, key string) (*record, error) {
 		if err != nil {
 			return nil, err
 		}
-		return provisional(key, revoked, a.host.Now()), nil
+		return a.trust.provisional(key, revoked, a.host.Now()), nil
 	}
 	return nil, err
 }
@@ -231,7 +231,7 @@ func (a *authenticator) newest(key, supplied string) string {
 	if last == nil || last.text == supplied {
 		return supplied
 	}
-	next, err := readDocument(supplied)
+	next, err := a.trust.readDocument(supplied)
 	if err != nil || next.key != key || !issuetime.Outdated(next.issued, last.issued, a.host.Now()) {
 		return supplied
 	}
@@ -248,7 +248,7 @@ func (a *authenticator) lastTrusted(key string) *document {
 	if !found {
 		return nil
 	}
-	last, err := readDocument(text.(string))
+	last, err := a.trust.readDocument(text.(string))
 	if err != nil || a.trust.checkSigner(last) != nil {
 		return nil
 	}
@@ -263,7 +263,7 @@ func (a *authenticator) fallback(key, text string, err error) (string, bool) {
 		return "", false
 	}
 	if err == nil {
-		_, err = decode(text)
+		_, err = a.trust.decode(text)
 	}
 	if errors.Is(err, auth.ErrUnknownAccount) && wasEvicted(a.store, a.lastTrusted(key)) {
 		return last.(string), true

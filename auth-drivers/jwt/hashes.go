@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
 	"github.com/trellismq/trellis/internal/base/accounthash"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -50,7 +51,7 @@ func checkDenials(claims *jwt.AccountClaims) error {
 			continue
 		}
 		if err := grants.CheckDenials(user.Template.Permissions); err != nil {
-			return fmt.Errorf("signing key %s: %w", key, err)
+			return fmt.Errorf("signing key %s: %w", jwtread.ID(key), err)
 		}
 	}
 	return nil

@@ -21,7 +21,7 @@ func (d distant) load(context.Context, string) (string, error) { return <-d.answ
 func (r *realm) open(t *testing.T) *authenticator {
 	_, h := authtest.Open(t, Driver{}, r.settings())
 	return &authenticator{
-		host: h, trust: newTrust([]*Operator{{Key: r.operator.public}}, nil), flights: make(map[string]*flight), lastGood: auth.Notes(t.Context()),
+		host: h, trust: newTrust([]*Operator{{Key: r.operator.public, PublicKey: r.operator.public}}, nil), flights: make(map[string]*flight), lastGood: auth.Notes(t.Context()),
 	}
 }
 
@@ -60,7 +60,7 @@ func TestSystemAccountComesLate(t *testing.T) {
 	r := newRealm(t)
 	a, answers := r.open(t), make(chan string, 1)
 	a.system, a.store = r.account.public, distant{answers: answers}
-	a.records.Store(a.system, provisional(a.system, nil, a.host.Now().Add(-refetchInterval)))
+	a.records.Store(a.system, a.trust.provisional(a.system, nil, a.host.Now().Add(-refetchInterval)))
 	answers <- r.revoking()
 	r.expectRevoked(t, a)
 }

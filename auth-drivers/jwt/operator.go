@@ -1,7 +1,6 @@
 package jwt
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,22 +8,25 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
 	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/internal/base/armor"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // Operator holds the claims of an operator JWT that a server uses.
 type Operator struct {
-	Key         string // public key
+	Key         string // ID of the public key
+	PublicKey   string // the same as Key, unless it is post-quantum
 	Name        string
-	JWT         string // without decoration
-	SigningKeys []string
+	JWT         string   // without decoration
+	SigningKeys []string // public keys
 	// Strict operators sign with signing keys only, and so do their accounts.
 	Strict bool
-	// SystemAccount is the public key of the system account, empty when the JWT names
+	// SystemAccount is the ID of the system account, empty when the JWT names
 	// none.
 	SystemAccount string
 	// AccountServer is the URL of a server of account JWTs, empty for none.
@@ -63,6 +65,7 @@ func ReadOperator(source string) (*Operator, error) {
 	}
 	return &Operator{
 		Key:           claims.Subject,
+		PublicKey:     claims.SubjectPublicKey(),
 		Name:          claims.Name,
 		JWT:           strings.TrimSpace(text),
 		SigningKeys:   claims.SigningKeys,
@@ -78,7 +81,7 @@ func ReadOperator(source string) (*Operator, error) {
 // trust holds the trusted keys. It is immutable.
 type trust struct {
 	operators []*Operator
-	issuers   map[string]bool // of account JWTs
+	issuers   jwtread.Keys    // of account JWTs
 	strict    map[string]bool // issuers whose accounts must sign with signing keys
 
 	algorithms algorithm.Allowed
@@ -88,42 +91,46 @@ var errUnknownIssuer = errors.New("account JWT issuer is not trusted")
 
 // checkSigner returns an error unless a trusted key has signed an account JWT, with an allowed algorithm.
 func (t *trust) checkSigner(d *document) error {
-	if !t.issuers[d.issuer] {
+	if !t.issuers.Has(d.issuer) {
 		return errUnknownIssuer
 	}
-	return cmp.Or(algorithm.CheckKey(d.key), t.algorithms.Check(d.text))
+	return t.algorithms.Check(d.text)
 }
 
 func newTrust(operators []*Operator, keys []string) *trust {
-	t := &trust{operators: operators, issuers: make(map[string]bool), strict: make(map[string]bool)}
-	for _, key := range keys {
-		t.issuers[key] = true
-	}
+	t := &trust{operators: operators, issuers: jwtread.KeysOf(keys...), strict: make(map[string]bool)}
 	for _, o := range operators {
 		if !o.Strict {
-			t.issuers[o.Key] = true
+			t.issuers[o.Key] = o.PublicKey
 		}
-		for _, key := range o.SigningKeys {
-			t.issuers[key] = true
-			t.strict[key] = o.Strict
+		for id, key := range jwtread.KeysOf(o.SigningKeys...) {
+			t.issuers[id] = key
+			t.strict[id] = o.Strict
 		}
 	}
 	return t
 }
 
-// mayDelete reports whether a key may delete accounts. Only the keys of the first operator may.
-func (t *trust) mayDelete(key string) bool {
+// mayDelete reports whether the key with an ID may delete accounts. Only the keys of the first operator may.
+func (t *trust) mayDelete(id string) bool {
 	if len(t.operators) == 0 {
 		return false
 	}
 	first := t.operators[0]
-	if slices.Contains(first.SigningKeys, key) {
+	if slices.Contains(first.SigningKeys, t.issuers[id]) {
 		return true
 	}
-	return key == first.Key && !first.Strict
+	return id == first.Key && !first.Strict
 }
 
 // forbids reports whether issuer is the identity key of a strict first operator, which must not sign accounts.
 func (t *trust) forbids(issuer string) bool {
 	return len(t.operators) > 0 && t.operators[0].Strict && t.operators[0].Key == issuer
 }
+
+// allowsRotation reports whether an account's ID may no longer be its key. Only a post-quantum operator rotates keys.
+func (t *trust) allowsRotation() bool {
+	return slices.ContainsFunc(t.operators, func(o *Operator) bool { return isPostQuantum(o.Key) })
+}
+
+func isPostQuantum(key string) bool { return nkeys.Algorithm(key).IsPostQuantum() }

@@ -25,7 +25,7 @@ func preflight(s *option.Settings) error {
 	case typeOption.Get(r) == urlResolver:
 		return preflightWeb(r)
 	default:
-		return preflightDirectory(r, preloadOption.Get(s))
+		return preflightDirectory(r, preloadOption.Get(s), opened.(*authenticator).trust)
 	}
 }
 
@@ -48,7 +48,7 @@ func preflightWeb(r *option.Settings) error {
 	return nil
 }
 
-func preflightDirectory(r *option.Settings, preload map[string]string) error {
+func preflightDirectory(r *option.Settings, preload map[string]string, t *trust) error {
 	if dirOption.Get(r) == "" {
 		return errors.New("the resolver needs a dir")
 	}
@@ -56,7 +56,7 @@ func preflightDirectory(r *option.Settings, preload map[string]string) error {
 		return fmt.Errorf("directory of the account resolver: %w", err)
 	}
 	for key, text := range preload {
-		saved, err := readDocument(text)
+		saved, err := t.readDocument(text)
 		if err == nil && saved.key != key {
 			err = errWrongAccount
 		}

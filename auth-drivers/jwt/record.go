@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -27,41 +28,6 @@ type record struct {
 	delegation     *delegation // nil if the account has no auth callout
 	provisional    bool        // a placeholder until the JWT arrives
 	read           time.Time   // when the JWT was fetched or pushed
-}
-
-// signer is a key that signs users, with its scope if it has one.
-type signer struct {
-	key   string
-	scope *scope
-}
-
-// signers are the keys that sign an account's users. Most accounts have one.
-type signers []signer
-
-// scope returns the scope of a key, nil for none, and whether the key signs users.
-func (s signers) scope(key string) (of *scope, known bool) {
-	for _, one := range s {
-		if one.key == key {
-			return one.scope, true
-		}
-	}
-	return nil, false
-}
-
-// newSigners reads the signing keys of claims. It includes the account's own key if own is set.
-func newSigners(claims *jwt.AccountClaims, own bool) (signers, error) {
-	all := make(signers, 0, len(claims.SigningKeys)+1)
-	if own {
-		all = append(all, signer{key: claims.Subject})
-	}
-	for key, scoped := range claims.SigningKeys {
-		scope, err := newScope(scoped)
-		if err != nil {
-			return nil, fmt.Errorf("signing key %s: %w", key, err)
-		}
-		all = append(all, signer{key, scope})
-	}
-	return all, nil
 }
 
 // expired reports whether the account has expired.
@@ -95,9 +61,9 @@ var errUntrusted = errors.New("account validation failed")
 // errNotBefore means that an account JWT becomes valid later.
 var errNotBefore = errors.New("not before")
 
-// decode reads the claims of an account JWT without checking that its issuer is trusted.
-func decode(text string) (*jwt.AccountClaims, error) {
-	claims, err := jwt.DecodeAccountClaims(text)
+// decode reads the claims of an account JWT. Their issuer may be untrusted, and they may be unverified only then.
+func (t *trust) decode(text string) (*jwt.AccountClaims, error) {
+	claims, err := jwtread.Account(text, t.issuers)
 	if err != nil {
 		return nil, &auth.DocumentError{Err: err}
 	}
@@ -106,7 +72,7 @@ func decode(text string) (*jwt.AccountClaims, error) {
 
 // verify checks an account JWT and returns its record.
 func (t *trust) verify(text, key string, now time.Time) (*record, error) {
-	claims, err := decode(text)
+	claims, err := t.decode(text)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +86,7 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	switch {
 	case claims.Subject != key:
 		return nil, invalid("the JWT belongs to %q", claims.Subject)
-	case !t.issuers[claims.Issuer]:
+	case !t.issuers.Has(claims.Issuer):
 		return nil, invalid("the issuer %q is not trusted", claims.Issuer)
 	case claims.Expires != 0 && claims.Expires <= now.Unix():
 		return nil, fmt.Errorf("%w at %v", auth.ErrAccountExpired, grants.Unix(claims.Expires))
@@ -141,21 +107,23 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	if err := replaceHashes(r.account); err != nil {
 		return nil, invalid("%w", err)
 	}
-	r.signers, err = newSigners(claims, !t.strict[claims.Issuer])
+	r.signers, err = t.signersOf(claims)
 	if err != nil {
 		return nil, invalid("%v", err)
 	}
 	if claims.Authorization.IsEnabled() {
-		r.delegation = newDelegation(key, &claims.Authorization, r.signers)
-		r.delegation.service.Algorithms = t.algorithms
+		r.delegation = newDelegation(claims, r.signers, t.algorithms)
 	}
 	return r, nil
 }
 
 // provisional returns the record of the system account until its JWT arrives.
-func provisional(key string, revoked jwt.RevocationList, now time.Time) *record {
-	return &record{
-		account: &auth.Account{Name: key, Limits: auth.Unlimited()},
-		signers: signers{{key: key}}, revoked: revoked, provisional: true, read: now,
+func (t *trust) provisional(key string, revoked jwt.RevocationList, now time.Time) *record {
+	r := &record{
+		account: &auth.Account{Name: key, Limits: auth.Unlimited()}, revoked: revoked, provisional: true, read: now,
 	}
+	if !t.allowsRotation() { // or else the JWT may have replaced that key because it has leaked
+		r.signers = signers{{id: key, public: key}}
+	}
+	return r
 }

@@ -42,7 +42,7 @@ func openStore(ctx context.Context, settings *option.Settings, h host.Host, t *t
 		return nil, err
 	}
 	for key, text := range preload {
-		saved, err := readDocument(text)
+		saved, err := t.readDocument(text)
 		if err == nil && saved.key != key {
 			err = errWrongAccount
 		}

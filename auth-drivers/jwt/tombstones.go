@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/issuetime"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -36,7 +37,7 @@ func (d *directory) indexTombstone(name string) error {
 	if err != nil {
 		return err
 	}
-	if gone, err := readDocument(text); err == nil {
+	if gone, err := d.trust.readDocument(text); err == nil {
 		_, isBack := d.index[key]
 		switch {
 		case isBack, d.trust.checkSigner(gone) != nil:
@@ -48,7 +49,7 @@ func (d *directory) indexTombstone(name string) error {
 		}
 		return nil
 	}
-	claims, err := jwt.DecodeGeneric(text)
+	claims, err := jwtread.Generic(text, d.trust.issuers)
 	if err != nil {
 		return err
 	}
@@ -115,7 +116,7 @@ func expiredRevocations(s store, key string) (jwt.RevocationList, error) {
 	if err != nil {
 		return nil, err
 	}
-	claims, err := decode(text)
+	claims, err := d.trust.decode(text)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package jwt
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,7 +13,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
-	"github.com/trellismq/trellis/internal/base/algorithm"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -23,13 +22,13 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	user, text := a.presentedClaims(attempt)
 	if user == nil {
 		if attempt.JWT != "" {
-			_, err := jwt.DecodeUserClaims(attempt.JWT)
+			_, err := jwtread.User(attempt.JWT, nil)
 			return reject(auth.BadCredentials, "cannot decode the user JWT: %.200q", fmt.Sprint(err)), nil
 		}
 		return auth.Verdict{Outcome: auth.NotMine}, nil
 	}
-	if err := cmp.Or(algorithm.CheckKey(user.Subject), a.trust.algorithms.Check(text)); err != nil {
-		return reject(auth.BadCredentials, "user %.60q: %v", user.Subject, err), nil
+	if err := a.trust.algorithms.Check(text); err != nil {
+		return reject(auth.BadCredentials, "user %.120q: %v", user.Subject, err), nil
 	}
 	now := a.host.Now()
 	if issued, ok := issuanceOf(attempt.Before); ok {
@@ -49,7 +48,12 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	if err != nil {
 		return a.unresolved(key, err)
 	}
-	verdict := in.admit(user, attempt, now)
+	verdict := in.admit(user, text, attempt, now)
+	if id := verdict.Identity; id != nil && !id.Bearer {
+		if err := a.trust.algorithms.CheckKey(user.Subject); err != nil {
+			return reject(auth.BadCredentials, "user %s: %v", user.Subject, err), nil
+		}
+	}
 	if verdict.Outcome == auth.Accept && in.delegation.appliesTo(user.Subject) && !isConnectedAs(attempt.Before, user) {
 		asked := *attempt
 		asked.JWT = text
@@ -59,7 +63,7 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 }
 
 // presentedClaims returns the first user JWT among the password of an MQTT client, the attempt's JWT and the default
-// sentinel. It returns nil if there is none.
+// sentinel. It returns nil if there is none. A post-quantum JWT is unverified until its account admits it.
 func (a *authenticator) presentedClaims(attempt *auth.Attempt) (user *jwt.UserClaims, text string) {
 	candidates := []string{attempt.JWT, a.sentinel}
 	if attempt.Type == auth.MQTT || attempt.Type == auth.MQTTWS || attempt.Type == auth.Module {
@@ -69,7 +73,7 @@ func (a *authenticator) presentedClaims(attempt *auth.Attempt) (user *jwt.UserCl
 		if !strings.HasPrefix(text, jwtPrefix) {
 			continue
 		}
-		if user, err := jwt.DecodeUserClaims(text); err == nil {
+		if user, err := jwtread.User(text, nil); err == nil {
 			return user, text
 		}
 	}
@@ -111,8 +115,9 @@ func (a *authenticator) unresolved(key string, err error) (auth.Verdict, error) 
 }
 
 // admit returns the verdict for a user of the account.
-func (r *record) admit(user *jwt.UserClaims, attempt *auth.Attempt, now time.Time) auth.Verdict {
-	scope, known := r.signers.scope(user.Issuer)
+func (r *record) admit(user *jwt.UserClaims, text string, attempt *auth.Attempt, now time.Time) auth.Verdict {
+	signer, known := r.signers.find(user.Issuer)
+	scope := signer.scope
 	before, live := attempt.Before, isConnectedAs(attempt.Before, user)
 	switch {
 	case !known && live:
@@ -122,6 +127,9 @@ func (r *record) admit(user *jwt.UserClaims, attempt *auth.Attempt, now time.Tim
 			r.account.Name, user.Issuer)
 	case live && before.Proof != scope.name():
 		return reject(auth.TermsChanged, "the scope of the signing key %s has changed", user.Issuer)
+	}
+	if err := jwtread.Verify(text, signer.public); err != nil {
+		return reject(auth.BadCredentials, "user %s: %v", user.Subject, err)
 	}
 	granted := user.UserPermissionLimits
 	if scope != nil {
@@ -143,7 +151,7 @@ func (r *record) admit(user *jwt.UserClaims, attempt *auth.Attempt, now time.Tim
 		return reject(auth.BadCredentials, "user %s: invalid payload limit %d", user.Subject, granted.Payload)
 	case granted.BearerToken && r.disallowBearer:
 		return reject(auth.BadCredentials, "account %s does not allow bearer tokens", r.account.Name)
-	case !granted.BearerToken && !signed(user.Subject, attempt):
+	case !granted.BearerToken && !signed(cmp.Or(user.PublicKey, user.Subject), attempt):
 		return reject(auth.BadCredentials, "user %s: missing or wrong signature", user.Subject)
 	case r.revoked.IsRevoked(user.Subject, grants.Unix(user.IssuedAt)):
 		return reject(auth.Revoked, "user %s: the JWT issued at %v is revoked",
@@ -179,21 +187,10 @@ func (s *scope) name() string {
 	return s.sum
 }
 
-// signed reports whether the attempt carries the user's signature of its nonce, in
-// one of two encodings.
+// signed reports whether the attempt carries a key's signature of its nonce.
 func signed(public string, attempt *auth.Attempt) bool {
-	if len(attempt.Nonce) == 0 || attempt.Signature == "" {
-		return false
-	}
-	raw, err := base64.RawURLEncoding.DecodeString(attempt.Signature)
-	if err != nil {
-		raw, err = base64.StdEncoding.DecodeString(attempt.Signature)
-	}
-	if err != nil {
-		return false
-	}
 	key, err := nkeys.FromPublicKey(public)
-	return err == nil && key.Verify(attempt.Nonce, raw) == nil
+	return err == nil && grants.SignedNonce(key, attempt)
 }
 
 // limits converts the limits of claims, in which -1 is unlimited and 0 allows nothing. The decoder has already put -1
@@ -224,7 +221,7 @@ var (
 // CheckSentinel returns an error unless a JWT can serve clients that send none: it must be a bearer token, or take its
 // permissions from a scoped signing key.
 func CheckSentinel(text string) error {
-	claims, err := jwt.DecodeUserClaims(text)
+	claims, err := jwtread.User(text, nil)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %w", errSentinelUnreadable, err)

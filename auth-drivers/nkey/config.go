@@ -3,6 +3,7 @@ package nkey
 import (
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/auth-drivers/internal/grants"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -21,7 +22,9 @@ var (
 			Doc("Users with their public keys and permissions.").
 			Check(unique)
 
-	table = option.NewTable(usersOption)
+	algorithmsOption = grants.AlgorithmsOption()
+
+	table = option.NewTable(usersOption, algorithmsOption)
 )
 
 func unique(n *option.Node, users []*option.Settings) {

@@ -2,11 +2,12 @@ package nkey
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/auth-drivers/internal/grants"
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -28,7 +29,7 @@ func (Driver) Describe() auth.Description {
 
 // Open parses the users' public keys.
 func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
-	a := &authenticator{host: h, users: make(map[string]*user)}
+	a := &authenticator{host: h, users: make(map[string]*user), algorithms: algorithmsOption.Get(settings)}
 	for _, entry := range usersOption.Get(settings) {
 		public := keyOption.Get(entry)
 		key, err := nkeys.FromPublicKey(public)
@@ -51,6 +52,8 @@ type authenticator struct {
 	auth.NoTick
 	host  host.Host
 	users map[string]*user // by public key
+
+	algorithms algorithm.Allowed
 }
 
 // Authenticate decides attempts that have an nkey. The configured default user needs no signature.
@@ -63,7 +66,13 @@ func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (
 		return auth.Verdict{Outcome: auth.Reject, Reason: auth.UnknownCredentials, Detail: "unknown nkey"}, nil
 	}
 	verdict := user.terms.Admit(attempt, a.host.Now(), auth.Identity{User: attempt.NKey, Key: attempt.NKey})
-	if verdict.Outcome == auth.Accept && !attempt.Default && !user.signed(attempt.Nonce, attempt.Signature) {
+	if verdict.Outcome != auth.Accept || attempt.Default {
+		return verdict, nil
+	}
+	if err := a.algorithms.CheckKey(attempt.NKey); err != nil {
+		return refused(err.Error()), nil
+	}
+	if !grants.SignedNonce(user.key, attempt) {
 		return refused("missing or wrong signature"), nil
 	}
 	return verdict, nil
@@ -71,19 +80,6 @@ func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (
 
 func refused(why string) auth.Verdict {
 	return auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials, Detail: why}
-}
-
-// signed reports whether signature is the user's signature of nonce. Clients
-// encode it in one of two ways.
-func (u *user) signed(nonce []byte, signature string) bool {
-	if len(nonce) == 0 || signature == "" {
-		return false
-	}
-	raw, err := base64.RawURLEncoding.DecodeString(signature)
-	if err != nil {
-		raw, err = base64.StdEncoding.DecodeString(signature)
-	}
-	return err == nil && u.key.Verify(nonce, raw) == nil
 }
 
 // Close has nothing to release.

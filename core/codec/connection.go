@@ -127,7 +127,7 @@ func (c *connection) lengthLimit() int64 {
 	line, payload := int64(c.maxControlLine()), c.conn.MaxPayload()
 	switch {
 	case !c.loggedIn:
-		return line
+		return max(line, int64(c.listener.broker.ClientProtocol().Settings().MaxConnectLine))
 	case payload < 0:
 		return line + 2*largestPayload
 	}

@@ -1,9 +1,7 @@
 package config
 
 import (
-	"cmp"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
@@ -87,8 +85,8 @@ var limitRows = option.Within(func(o *Options) *Limits { return &o.Limits },
 			}
 			fits32(n, size)
 		}).
-		Doc("Maximum length of a CONNECT line; default: max_control_line, but at least 64 KiB in operator mode or "+
-			"with an auth callout, unless max_control_line is below 4096."),
+		Doc("Maximum length of a CONNECT line; default: max_control_line, but at least 64 KiB in operator mode, "+
+			"with an auth callout or with post-quantum keys, unless max_control_line is below 4096."),
 		func(l *Limits) *int64 { return &l.MaxConnectLine }),
 	option.Into(option.Number("max_payload").Fallback(1<<20).Unit("bytes").
 		Reloaded("Reloaded: max_payload = %v").
@@ -213,22 +211,3 @@ var lameDuckRows = option.Within(func(o *Options) *LameDuck { return &o.LameDuck
 		Doc("Time in lame duck mode before the first client is closed; less than lame_duck_duration."),
 		func(l *LameDuck) *time.Duration { return &l.GracePeriod }),
 )
-
-// Default lengths of lines, in bytes.
-const (
-	defaultControlLine = 4096
-	connectLineForJWTs = 64 << 10
-)
-
-// ConnectLine returns the length of the longest CONNECT line of a client, in bytes.
-func (o *Options) ConnectLine() int64 {
-	line := cmp.Or(o.Limits.MaxControlLine, defaultControlLine)
-	hasOperator := len(o.Operator.JWTs) > 0 || len(o.Operator.TrustedKeys) > 0
-	hasCallout := o.Authorization != nil && o.Authorization.Callout != nil
-	hasJWTDriver := slices.ContainsFunc(o.Auth, func(a *Authenticator) bool { return a.Driver == "jwt" })
-	takesJWTs := hasOperator || hasCallout || hasJWTDriver
-	if takesJWTs && line >= defaultControlLine {
-		line = max(line, connectLineForJWTs)
-	}
-	return cmp.Or(o.Limits.MaxConnectLine, line)
-}

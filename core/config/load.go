@@ -91,7 +91,6 @@ func readTree(name string, tree *option.Value, isReload bool) (*Options, *option
 	tree = mergeBlocks(tree) // for a tree that Parse has not made
 	conf.WarnTruncated(tree, report)
 	syntax.WarnInvisible(tree, report)
-	refusePostQuantumKeys(tree, report)
 	hashed := replaceAccountHashes(tree, report)
 	empty := emptyvalue.Check(tree)
 	options := root().Read(option.NewNode("", option.Position{File: name}, hashed, report))

@@ -25,7 +25,7 @@ type Operator struct {
 	PinnedAccounts []string
 	// DefaultSentinel is a bearer JWT for clients that show none.
 	DefaultSentinel string
-	// AllowedAlgorithms limits the algorithms of JWTs, also those of an auth callout. Empty means all.
+	// AllowedAlgorithms limits the signature algorithms of all JWTs and nkeys. Empty means all.
 	AllowedAlgorithms []string
 }
 
@@ -86,8 +86,8 @@ var operatorRows = option.Within(func(o *Options) *Operator { return &o.Operator
 				n.Errorf("%v", err)
 			}
 		}).
-		Doc("Algorithms of JWTs in operator mode and auth callouts: ed25519-nkey, or ed25519 for version 1 too; "+
-			"default: both."),
+		Doc("Signature algorithms of JWTs and nkeys: ed25519-nkey, ed25519 (with JWTs of version 1), ML-DSA-44, "+
+			"ML-DSA-65 or ML-DSA-87; default: all."),
 		func(o *Operator) *[]string { return &o.AllowedAlgorithms }),
 )
 
@@ -215,7 +215,11 @@ func readPreload(n *option.Node) map[string]string {
 			field.Errorf("preload map value should be a string JWT")
 			continue
 		}
-		preload[field.Key] = field.Value.Text
+		account := field.Key
+		if id, err := nkeys.IDFromPublicKey(account); err == nil {
+			account = id
+		}
+		preload[account] = field.Value.Text
 	}
 	return preload
 }

@@ -1,10 +1,11 @@
 package session
 
 import (
-	"encoding/base64"
 	"fmt"
 
 	"github.com/nats-io/nkeys"
+
+	"github.com/trellismq/trellis/internal/base/nonce"
 )
 
 // TrustedProxies holds, by public nkey, the proxies that may vouch for a client by signing its nonce.
@@ -23,18 +24,14 @@ func ParseTrustedProxies(keys []string) (TrustedProxies, error) {
 	return proxies, nil
 }
 
-// verify returns the public key of the proxy that signed nonce. It returns "" and true if there is no signature or no
-// trusted proxy.
-func (t TrustedProxies) verify(nonce []byte, signature string) (public string, ok bool) {
+// verify returns the public key of the proxy that signed a nonce. It returns "" and true if there is no signature or
+// no trusted proxy.
+func (t TrustedProxies) verify(challenge []byte, signature string) (public string, ok bool) {
 	if signature == "" || len(t) == 0 {
 		return "", true
 	}
-	raw, err := base64.RawURLEncoding.DecodeString(signature)
-	if err != nil || len(nonce) == 0 {
-		return "", false
-	}
 	for public, key := range t {
-		if key.Verify(nonce, raw) == nil {
+		if nonce.Proxy.Verify(key, challenge, signature) {
 			return public, true
 		}
 	}

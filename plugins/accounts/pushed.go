@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/internal/base/accounthash"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -18,7 +19,7 @@ func (c *claims) checkPushed(document []byte) error {
 	if c.options.Role == Reader {
 		return nil
 	}
-	pushed, err := jwt.DecodeAccountClaims(string(document))
+	pushed, err := jwtread.Account(string(document), nil)
 	if err != nil || c.options.Role == Cache && !c.keeper.describes(pushed.Subject) {
 		return nil
 	}

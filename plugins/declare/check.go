@@ -56,7 +56,7 @@ func (p *plan) accountProblem(name string) string {
 	case isSystem(name):
 		return "is the system account, which has no streams"
 	case len(o.Operator.JWTs) > 0 || len(o.Operator.TrustedKeys) > 0:
-		if !nkeys.IsValidPublicAccountKey(name) {
+		if !nkeys.IsValidAccountID(name) {
 			return "does not exist in operator mode: set account to the public key of an account"
 		}
 	case account != nil && account.JetStream != nil:

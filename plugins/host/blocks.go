@@ -53,7 +53,10 @@ func requirements(o *config.Options) []requirement {
 		}
 	}
 	if keyed != nil || o.LoginRequired {
-		all = append(all, settingsBuilder{usersPos(o)}.usersRequirement(nkeyDriver, "users with an nkey", keyed))
+		t := settingsBuilder{usersPos(o)}
+		r := t.usersRequirement(nkeyDriver, "users with an nkey", keyed)
+		r.settings.Fields = append(r.settings.Fields, t.algorithms(o)...)
+		all = append(all, r)
 	}
 	a := cmp.Or(o.Authorization, new(config.Authorization))
 	hasSingleUser := listed == 0 && (a.User != "" || a.Token != "")

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -84,11 +85,22 @@ func credentialsOf(r *http.Request) (credentials, error) {
 
 // asSent returns the credentials as a NATS client would send them. A user JWT is a bearer token without a signature.
 func (c credentials) asSent() credentials {
-	if _, err := jwt.DecodeUserClaims(c.token); err == nil {
+	if isUserJWT(c.token) {
 		c.jwt = cmp.Or(c.jwt, c.token)
 		c.token = ""
 	}
 	return c
+}
+
+// isUserJWT reports whether the server will take a token for a user's JWT. Only the server has the key that verifies a
+// post-quantum one.
+func isUserJWT(text string) bool {
+	token, err := jwt.ParseUnverified(text)
+	if err != nil || token.Type() != jwt.UserClaim {
+		return false
+	}
+	_, err = token.Verify(nil)
+	return err == nil || errors.Is(err, jwt.ErrIssuerKeyRequired)
 }
 
 // hasShownSecret reports whether the server is known to have checked a secret when the client logged in.

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 )
 
 // accountTime bounds how long a scrape reads account JWTs, which a plugin may be slow to return.
@@ -60,7 +61,7 @@ func (c *collector) collectAccountz(to chan<- prometheus.Metric, limit int64, id
 		}
 		sample := accountSample{AccountState: &state, jetStream: hasJetStream[state.Name]}
 		sample.described, _ = source.Described(state.Name)
-		if claims, err := jwt.DecodeAccountClaims(sample.described.Document); err == nil {
+		if claims, err := jwtread.Account(sample.described.Document, nil); err == nil {
 			sample.limits = claims.Limits
 		}
 		collect(to, c.accountz, &sample, id, state.Name, state.Label)

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+
+	"github.com/trellismq/trellis/internal/base/jwtread"
 )
 
 // Described is the state of an account's document.
@@ -36,7 +38,7 @@ func (i *AccountInfo) describe(d *Described) {
 	i.UpdateTime = d.Updated.UTC()
 	i.Expired = d.Expired
 	i.Complete = !d.Incomplete
-	claims, err := jwt.DecodeAccountClaims(d.Document)
+	claims, err := jwtread.Account(d.Document, nil)
 	if err != nil || slices.Contains(claims.Exports, nil) { // Validate may panic on a null export
 		return
 	}

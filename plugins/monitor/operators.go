@@ -2,9 +2,13 @@ package monitor
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
+
+	"github.com/trellismq/trellis/internal/base/algorithm"
 )
 
 // SetOperators sets the JWTs of the trusted operators.
@@ -20,6 +24,20 @@ func (m *Monitor) trustedOperators() (documents []string, all []*jwt.OperatorCla
 		}
 	}
 	return documents, all
+}
+
+// keyAlgorithms returns the algorithms of the trusted keys and of the server's own key.
+func keyAlgorithms(trusted []string, operators []*jwt.OperatorClaims) (names []string) {
+	keys := slices.Clone(trusted)
+	for _, o := range operators {
+		keys = append(append(keys, o.Subject), o.SigningKeys...)
+	}
+	for _, of := range algorithm.PostQuantum {
+		if slices.ContainsFunc(keys, func(key string) bool { return nkeys.Algorithm(key) == of }) {
+			names = append(names, algorithm.Name(of))
+		}
+	}
+	return append(names, algorithm.Name(nkeys.AlgEd25519))
 }
 
 // invalidOperators returns a failure for each operator, unless the JWT of one is valid now.

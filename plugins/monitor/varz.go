@@ -256,7 +256,7 @@ func (v *Varz) configure(o *config.Options) {
 	v.MaxControlLine = int(l.MaxControlLine)
 	v.MaxConnectLine = int(o.ConnectLine())
 	v.AllowedAlgorithms = algorithm.Allowed(o.Operator.AllowedAlgorithms).Effective()
-	v.KeyAlgorithms = []string{"ed25519"}
+	v.KeyAlgorithms = keyAlgorithms(o.Operator.TrustedKeys, v.OperatorClaims)
 	v.MaxPayload = int(l.MaxPayload)
 	v.MaxPending = l.MaxPending
 	v.WriteDeadline = l.WriteDeadline

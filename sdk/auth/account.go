@@ -117,7 +117,9 @@ type Import struct {
 
 // Activation lets one account import a private export.
 type Activation struct {
-	Signer  string // public key of the signer
+	// Signer is the public key of the signer. A post-quantum token does not contain that key, so for such a token it
+	// is the JWT itself, which the server verifies with the Signers of the export.
+	Signer  string
 	Subject string // the subject that may be imported, including all subjects that it matches
 	Issued  time.Time
 	Expires time.Time // zero means never

@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/plugins/module"
@@ -101,7 +103,9 @@ func configuredBrokerOptions(o *config.Options) broker.Options {
 		b.JetStream, b.Domain = true, j.Domain
 	}
 	if o.Proxies != nil {
-		b.TrustedProxies = o.Proxies.Trusted
+		allowed := algorithm.Allowed(o.Operator.AllowedAlgorithms)
+		isRuledOut := func(key string) bool { return allowed.CheckKey(key) != nil }
+		b.TrustedProxies = slices.DeleteFunc(slices.Clone(o.Proxies.Trusted), isRuledOut)
 	}
 	for _, u := range o.AccountUsers() {
 		if u.NKey != "" && u.NKey == b.NoAuthUser {

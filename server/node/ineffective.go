@@ -9,7 +9,6 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/core/config/filetext"
-	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/plugins/transforms/transformcheck"
 )
@@ -31,7 +30,6 @@ func ineffectiveSettings(o *config.Options) []string {
 	for _, weakness := range configured.Weaknesses(o) {
 		lines = append(lines, weakness.String())
 	}
-	lines = append(lines, unusedAlgorithms(o)...)
 	lines = append(lines, unusableURLs(o)...)
 	return filetext.Of(o.Written).Lines(lines)
 }
@@ -58,16 +56,6 @@ func unusableURLs(o *config.Options) (lines []string) {
 	if o.LeafNodes != nil {
 		for i, remote := range o.LeafNodes.Remotes {
 			check("leafnodes", fmt.Sprint("remote ", i+1), remote.URLs)
-		}
-	}
-	return lines
-}
-
-func unusedAlgorithms(o *config.Options) (lines []string) {
-	for _, name := range o.Operator.AllowedAlgorithms {
-		if algorithm.IsPostQuantum(name) {
-			lines = append(lines, fmt.Sprintf("%s: allowed_algorithms: %s has no effect, because post-quantum keys "+
-				"are not supported", o.Pos("allowed_algorithms"), name))
 		}
 	}
 	return lines

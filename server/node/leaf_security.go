@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"crypto/tls"
-	"encoding/base64"
 	"errors"
 	"slices"
 	"time"
@@ -14,21 +13,23 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/core/mesh/leaf"
+	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/internal/base/certnames"
+	"github.com/trellismq/trellis/internal/base/nonce"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
 func validateLeafAuthorization(o *config.Options) error {
 	a := cmp.Or(o.LeafNodes.Authorization, new(config.LeafAuthorization))
 	if configured.OperatorMode(o) {
-		invalid := func(r *config.Remote) bool { return !nkeys.IsValidPublicAccountKey(r.Account) }
+		invalid := func(r *config.Remote) bool { return !nkeys.IsValidAccountID(r.Account) }
 		switch {
 		case len(leafUsers(a)) > 0 || a.NKey != "":
 			return errors.New("operator mode does not allow specifying users in leafnode config")
-		case a.Account != "" && !nkeys.IsValidPublicAccountKey(a.Account):
+		case a.Account != "" && !nkeys.IsValidAccountID(a.Account):
 			return errors.New("operator mode and non account nkeys are incompatible")
 		case slices.ContainsFunc(o.LeafNodes.Remotes, invalid):
-			return errors.New("operator mode requires account nkeys in remotes: set account to a public key")
+			return errors.New("operator mode requires account nkeys in remotes: set account to the account's ID")
 		}
 	}
 	return nil
@@ -66,7 +67,7 @@ func addLeafAuthorization(l *leaf.Listener, o *config.Options) {
 	index := certnames.NewIndex(users, func(u *config.LeafUser) string { return u.User })
 	l.Authenticate = func(a *auth.Attempt) auth.Verdict {
 		u := findLeafUser(o, users, index, a)
-		if u == nil && block.NKey != "" && a.NKey == block.NKey && signedNonce(a) {
+		if u == nil && block.NKey != "" && a.NKey == block.NKey && signedNonce(o, a) {
 			u = &config.LeafUser{User: a.NKey, Account: block.Account}
 		}
 		switch {
@@ -115,11 +116,9 @@ func needsCertificate(o *config.Options, u *config.LeafUser, connection auth.Con
 	return leafMaps || webSocketMaps && connection == auth.LeafnodeWS
 }
 
-func signedNonce(a *auth.Attempt) bool {
-	signature, err := base64.RawURLEncoding.DecodeString(a.Signature)
-	if err != nil {
-		signature, _ = base64.StdEncoding.DecodeString(a.Signature) // if that fails too, so does Verify
-	}
+// signedNonce reports whether the attempt's key may sign, and has signed the nonce.
+func signedNonce(o *config.Options, a *auth.Attempt) bool {
 	key, err := nkeys.FromPublicKey(a.NKey)
-	return err == nil && key.Verify(a.Nonce, signature) == nil
+	return err == nil && algorithm.Allowed(o.Operator.AllowedAlgorithms).Allows(key.Algorithm()) &&
+		nonce.Leaf.Verify(key, a.Nonce, a.Signature)
 }

@@ -135,7 +135,7 @@ func checkNoStaticAccounts(o *config.Options) error {
 
 func checkPinnedAccounts(o *config.Options) error {
 	for _, key := range o.Operator.PinnedAccounts {
-		if !nkeys.IsValidPublicAccountKey(key) {
+		if !nkeys.IsValidAccountID(key) {
 			return fmt.Errorf("pinned account key %q is not a valid public account nkey", key)
 		}
 	}

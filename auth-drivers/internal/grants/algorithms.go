@@ -5,10 +5,10 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// AlgorithmsOption makes the option that limits the algorithms of JWTs.
+// AlgorithmsOption makes the option that limits the algorithms of JWTs and nkeys.
 func AlgorithmsOption() *option.Of[[]string] {
 	return option.TextOrList("allowed_algorithms").
-		Doc("Algorithms that JWTs may have: ed25519-nkey, or ed25519 for version 1 too; default: both.").
+		Doc("Signature algorithms that JWTs and nkeys may have; default: all.").
 		Check(func(n *option.Node, names []string) {
 			if err := algorithm.Allowed(names).Validate(); err != nil {
 				n.Errorf("%v", err)

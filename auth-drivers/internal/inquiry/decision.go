@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -18,6 +19,7 @@ import (
 // Place is the account that a user is bound to, and the user's permissions there.
 type Place struct {
 	Account string
+	Signer  string // public key of the user's issuer
 	Granted *jwt.UserPermissionLimits
 	// Proof is copied to the identity.
 	Proof string
@@ -54,7 +56,7 @@ func (s *Service) Decide(
 func (s *Service) decide(
 	ctx context.Context, h host.Host, attempt *auth.Attempt, key string, place func(*jwt.UserClaims) (*Place, error),
 ) (auth.Verdict, error) {
-	user, err := s.call(ctx, h, attempt, key)
+	user, text, err := s.call(ctx, h, attempt, key)
 	if err != nil {
 		return auth.Verdict{}, err
 	}
@@ -62,13 +64,16 @@ func (s *Service) decide(
 	if err != nil {
 		return auth.Verdict{}, err
 	}
+	if err := jwtread.Verify(text, to.Signer); err != nil {
+		return auth.Verdict{}, refuse("%s", capitalised(err))
+	}
 	return s.admit(user, to, attempt, h.Now())
 }
 
-// userKey returns the public key that the issued user must have: that of the live connection's user, or else a new one
-// whose private key is discarded.
+// userKey returns the public key that the issued user must have: the Ed25519 key of the live connection's user, or else
+// a new one whose private key is discarded.
 func userKey(before *auth.Identity) (string, error) {
-	if before != nil && nkeys.IsValidPublicUserKey(before.Key) {
+	if before != nil && nkeys.IsValidPublicUserKey(before.Key) && !isPostQuantum(before.Key) {
 		return before.Key, nil
 	}
 	pair, err := nkeys.CreateUser()

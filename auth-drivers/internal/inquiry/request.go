@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/nats-io/jwt/v2"
-	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -54,7 +54,7 @@ func presentedJWT(a *auth.Attempt) string {
 	if a.JWT != "" || a.Type != auth.MQTT && a.Type != auth.MQTTWS {
 		return a.JWT
 	}
-	if _, err := jwt.DecodeUserClaims(a.Password); err != nil {
+	if _, err := jwtread.User(a.Password, nil); err != nil {
 		return ""
 	}
 	return a.Password
@@ -64,7 +64,7 @@ func presentedJWT(a *auth.Attempt) string {
 func clientInfo(a *auth.Attempt) jwt.ClientInformation {
 	i := jwt.ClientInformation{ID: a.ID, Name: a.Name, Kind: "Client", Type: "nats"}
 	var presented jwt.UserClaims // stays zero if the client sent no valid JWT
-	if claims, err := jwt.DecodeUserClaims(a.JWT); err == nil {
+	if claims, err := jwtread.User(a.JWT, nil); err == nil {
 		presented = *claims
 		i.NameTag, i.Tags = claims.Name, claims.Tags
 	}
@@ -111,13 +111,4 @@ func encodeChain(chain []*x509.Certificate) jwt.StringList {
 		blocks = append(blocks, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Raw})))
 	}
 	return blocks
-}
-
-// sign encodes claims, signed by the server.
-func sign(h host.Host, server string, c *jwt.AuthorizationRequestClaims) (string, error) {
-	key, err := nkeys.FromPublicKey(server)
-	if err != nil {
-		return "", err
-	}
-	return c.EncodeWithSigner(key, func(_ string, data []byte) ([]byte, error) { return h.Sign(data) })
 }

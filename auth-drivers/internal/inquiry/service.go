@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/trellismq/trellis/internal/base/algorithm"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 )
@@ -22,13 +23,18 @@ const keyHeader = "Nats-Server-Xkey"
 // Service describes an auth callout service.
 type Service struct {
 	Account string // where it subscribes
-	Key     string // public account key; the subject claim of requests
+	Key     string // account ID; the subject claim of requests
 	XKey    string // public curve key; if empty, requests are not encrypted
-	// Trusts returns an error unless issuer may sign responses, on behalf of account if that is not empty. It is not
-	// called for encrypted responses.
-	Trusts func(issuer, account string) error
-	// Algorithms are those that responses and their user JWTs may have.
+	// Signer returns the public key of an issuer, or an error unless that may sign responses, on behalf of account if
+	// that is not empty. It is not called for encrypted responses with an Ed25519 signature.
+	Signer func(issuer, account string) (string, error)
+	// Algorithms are those that requests, responses and user JWTs may have.
 	Algorithms algorithm.Allowed
+
+	// The remaining fields decide on the algorithm of requests; see requestAlgorithm.
+	Users       []string // the service's own
+	PostQuantum bool     // the service is known to verify ML-DSA
+	Authority   string   // the operator's key that has signed the account; empty outside operator mode
 }
 
 // ErrSigner means that a response was signed by an untrusted key.
@@ -52,19 +58,35 @@ func Refuse(reason auth.Reason, format string, args ...any) *Refusal {
 
 func refuse(format string, args ...any) *Refusal { return Refuse(auth.BadCredentials, format, args...) }
 
-// call sends the request and returns the claims of the issued user, whose public key must be user. It verifies their
-// signature and validity, but not their issuer. The error is a *Refusal, or the reason why there was no response. It
-// waits until ctx ends.
-func (s *Service) call(ctx context.Context, h host.Host, attempt *auth.Attempt, user string) (*jwt.UserClaims, error) {
-	server, err := h.Server()
+// call sends the request and returns the claims and the JWT of the issued user, whose public key must be user. It
+// checks their validity, but neither their issuer nor a post-quantum signature. The error is a *Refusal, or the reason
+// why there was no response. It waits until ctx ends.
+func (s *Service) call(
+	ctx context.Context, h host.Host, attempt *auth.Attempt, user string,
+) (*jwt.UserClaims, string, error) {
+	from, err := s.newSender(h)
+	if err != nil {
+		return nil, "", err
+	}
+	body, err := s.ask(ctx, from, attempt, user)
+	if err != nil {
+		return nil, "", err
+	}
+	response, err := s.open(from, string(body))
+	if err != nil {
+		return nil, "", err
+	}
+	issued, err := s.user(response, from.server.ID, user)
+	return issued, response.Jwt, err
+}
+
+// ask sends the request and returns the body of the response.
+func (s *Service) ask(ctx context.Context, from *sender, attempt *auth.Attempt, user string) ([]byte, error) {
+	request, err := s.newRequest(ctx, from, attempt, user)
 	if err != nil {
 		return nil, err
 	}
-	request, err := s.newRequest(ctx, h, server, attempt, user)
-	if err != nil {
-		return nil, err
-	}
-	body, err := h.Ask(ctx, *request)
+	body, err := from.host.Ask(ctx, *request)
 	switch {
 	case errors.Is(err, host.ErrNoAccount):
 		return nil, refuse("No valid account %q for auth callout request: %v", s.Account, host.ErrNoAccount)
@@ -73,21 +95,14 @@ func (s *Service) call(ctx context.Context, h host.Host, attempt *auth.Attempt, 
 	case len(body) == 0:
 		return nil, refuse("Auth callout violation: %q on account %q", "no reason supplied", s.Account)
 	}
-	response, err := s.open(h, string(body))
-	if err != nil {
-		return nil, err
-	}
-	return s.user(response, server.ID, user)
+	return body, nil
 }
 
 // newRequest returns the signed request, encrypted if the service has a curve key.
 func (s *Service) newRequest(
-	ctx context.Context, h host.Host, server host.Server, attempt *auth.Attempt, user string,
+	ctx context.Context, from *sender, attempt *auth.Attempt, user string,
 ) (*host.Request, error) {
-	if s.XKey == "" {
-		server.XKey = ""
-	}
-	token, err := sign(h, server.ID, s.claims(ctx, server, attempt, user))
+	token, err := from.sign(s.claims(ctx, from.server, attempt, user))
 	if err != nil {
 		return nil, fmt.Errorf("request to the service: %w", err)
 	}
@@ -95,11 +110,11 @@ func (s *Service) newRequest(
 	if s.XKey == "" {
 		return q, nil
 	}
-	q.Body, err = h.Seal(q.Body, s.XKey)
+	q.Body, err = from.seal(q.Body, s.XKey)
 	if err != nil {
 		return nil, fmt.Errorf("request to the service: %w", err)
 	}
-	q.Header = map[string]string{keyHeader: server.XKey}
+	q.Header = map[string]string{keyHeader: from.server.XKey}
 	return q, nil
 }
 
@@ -109,19 +124,21 @@ const tokenPrefix = "eyJ"
 // response is a decoded response.
 type response struct {
 	*jwt.AuthorizationResponseClaims
+	text   string // the JWT
 	sealed bool
 }
 
 // open decodes a response. The response to an encrypted request may be unencrypted.
-func (s *Service) open(h host.Host, body string) (r response, err error) {
+func (s *Service) open(from *sender, body string) (r response, err error) {
 	if s.XKey != "" && !strings.HasPrefix(body, tokenPrefix) {
-		unsealed, err := h.Unseal([]byte(body), s.XKey)
+		unsealed, err := from.unseal([]byte(body), s.XKey)
 		if err != nil {
 			return r, refuse("Error decrypting auth callout response on account %q: %v", s.Account, err)
 		}
 		r.sealed, body = true, string(unsealed)
 	}
-	r.AuthorizationResponseClaims, err = jwt.DecodeAuthorizationResponseClaims(body)
+	r.text = body
+	r.AuthorizationResponseClaims, err = jwtread.Response(body, nil)
 	if err == nil {
 		err = s.Algorithms.Check(body)
 	}
@@ -144,15 +161,13 @@ func (s *Service) user(r response, server, key string) (*jwt.UserClaims, error) 
 	case r.Audience != server:
 		return nil, refuse("Auth callout violation: auth callout response is not for server")
 	}
-	if !r.sealed {
-		if err := s.Trusts(r.Issuer, r.IssuerAccount); err != nil {
-			return nil, refuse("%s", capitalised(err))
-		}
+	if err := s.checkSigner(r); err != nil {
+		return nil, refuse("%s", capitalised(err))
 	}
 	if r.Error != "" {
 		return nil, refuse("Auth callout service returned an error: %s", r.Error)
 	}
-	user, err := jwt.DecodeUserClaims(r.Jwt)
+	user, err := jwtread.User(r.Jwt, nil)
 	if err == nil {
 		err = s.Algorithms.Check(r.Jwt)
 	}
@@ -168,6 +183,18 @@ func (s *Service) user(r response, server, key string) (*jwt.UserClaims, error) 
 		return nil, refuse("Expected authorized user of %q but got %q on account %q", key, user.Subject, s.Account)
 	}
 	return user, nil
+}
+
+// checkSigner returns an error unless a response is known to come from the service.
+func (s *Service) checkSigner(r response) error {
+	if r.sealed && !isPostQuantum(r.Issuer) {
+		return nil
+	}
+	public, err := s.Signer(r.Issuer, r.IssuerAccount)
+	if err != nil {
+		return err
+	}
+	return jwtread.Verify(r.text, public)
 }
 
 // capitalised returns the text of an error as it is logged.

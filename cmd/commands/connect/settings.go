@@ -119,7 +119,7 @@ func (s *settings) credentialOptions() (options []nats.Option, err error) {
 	}
 	switch {
 	case s.seed != "":
-		options = append(options, nats.UserJWTAndSeed(s.jwt, s.seed))
+		options = append(options, clientfiles.JWTAndSeed(s.jwt, s.seed))
 	case s.jwt != "": // a bearer token needs no signature
 		options = append(options, nats.UserJWT(
 			func() (string, error) { return s.jwt, nil }, func([]byte) ([]byte, error) { return nil, nil }))

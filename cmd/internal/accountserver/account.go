@@ -6,12 +6,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
+
+	"github.com/trellismq/trellis/internal/base/jwtread"
 )
 
 // account serves the JWT of an account.
@@ -114,7 +115,7 @@ type submission struct {
 
 // admit validates a JWT that was posted for an account.
 func (s *Server) admit(ctx context.Context, key, text string) (submission, error) {
-	claims, d, err := decode(text)
+	claims, d, err := decode(text, s.operatorKeys())
 	bad := func(text string) (submission, error) {
 		return submission{}, &httpError{http.StatusBadRequest, text, err}
 	}
@@ -123,9 +124,9 @@ func (s *Server) admit(ctx context.Context, key, text string) (submission, error
 		return bad("bad JWT in request")
 	case d.key != key:
 		return bad("pub keys don't match")
-	case !nkeys.IsValidPublicAccountKey(d.issuer) && !nkeys.IsValidPublicOperatorKey(d.issuer):
+	case !nkeys.IsValidAccountID(d.issuer) && !nkeys.IsValidOperatorID(d.issuer):
 		return bad("bad JWT Issuer in request")
-	case !nkeys.IsValidPublicAccountKey(d.key):
+	case !nkeys.IsValidAccountID(d.key):
 		return bad("bad JWT Subject in request")
 	}
 	if !s.trusted(d.issuer) {
@@ -135,7 +136,7 @@ func (s *Server) admit(ctx context.Context, key, text string) (submission, error
 			return s.sign(ctx, d)
 		case self:
 			return bad("Signing service not enabled")
-		case !nkeys.IsValidPublicOperatorKey(d.issuer):
+		case !nkeys.IsValidOperatorID(d.issuer):
 			return bad("Bad JWT Issuer in request")
 		}
 		return bad("untrusted issuer in request")
@@ -144,13 +145,20 @@ func (s *Server) admit(ctx context.Context, key, text string) (submission, error
 }
 
 // selfSigned reports whether a JWT was signed by the account's own key, or by a signing key that both the stored and
-// the new JWT list.
+// the new JWT list. Only the own key of the stored JWT may ask for a rotation.
 func (s *Server) selfSigned(d *document) bool {
-	if d.issuer == d.key {
-		return true
+	before := s.store.loadLast(d.key)
+	var public string
+	switch {
+	case before == nil && d.issuer == d.key:
+		public = d.publicKey(d.issuer)
+	case before == nil: // anybody could claim that a key has replaced the account's first one
+	case d.issuer == jwtread.ID(before.principal):
+		public = before.principal
+	case d.principal == before.principal && d.signers.Has(d.issuer) && s.store.load(d.key) != nil:
+		public = before.signers[d.issuer]
 	}
-	before := s.store.load(d.key)
-	return before != nil && slices.Contains(before.signers, d.issuer) && slices.Contains(d.signers, d.issuer)
+	return public != "" && jwtread.Verify(d.text, public) == nil
 }
 
 // sign asks the signing service to sign a JWT on behalf of the operator.
@@ -159,7 +167,7 @@ func (s *Server) sign(ctx context.Context, d *document) (submission, error) {
 	if err != nil {
 		return submission{}, &httpError{http.StatusInternalServerError, "error signing JWT", err}
 	}
-	claims, signed, err := decode(answer)
+	claims, signed, err := decode(answer, s.operatorKeys())
 	if err != nil {
 		return submission{pending: answer}, nil
 	}

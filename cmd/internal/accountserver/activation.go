@@ -6,12 +6,13 @@ import (
 	"net/http"
 	"os"
 	"regexp"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
+
+	"github.com/trellismq/trellis/internal/base/jwtread"
 )
 
 // activationHash matches the name of an activation token: a SHA-256 sum in base32.
@@ -32,7 +33,7 @@ func (s *Server) activation(w http.ResponseWriter, r *http.Request) error {
 	}
 	var claims *jwt.ActivationClaims
 	if err == nil {
-		claims, err = jwt.DecodeActivationClaims(text)
+		claims, err = jwtread.Activation(text, s.operatorKeys())
 	}
 	if err != nil {
 		return &httpError{http.StatusInternalServerError, "error loading JWT", err}
@@ -71,18 +72,18 @@ func (s *Server) postActivation(w http.ResponseWriter, r *http.Request) error {
 
 // admitActivation validates an activation token and returns the hash that names it.
 func (s *Server) admitActivation(text string) (*jwt.ActivationClaims, string, error) {
-	claims, err := jwt.DecodeActivationClaims(text)
+	claims, err := jwtread.Activation(text, s.operatorKeys())
 	bad := func(text string) (*jwt.ActivationClaims, string, error) {
 		return nil, "", &httpError{http.StatusBadRequest, text, err}
 	}
 	switch {
 	case err != nil:
 		return bad("bad activation JWT in request")
-	case !nkeys.IsValidPublicOperatorKey(claims.Issuer) && !nkeys.IsValidPublicAccountKey(claims.Issuer):
+	case !nkeys.IsValidOperatorID(claims.Issuer) && !nkeys.IsValidAccountID(claims.Issuer):
 		return bad("bad activation JWT Issuer in request")
-	case !nkeys.IsValidPublicAccountKey(claims.Subject):
+	case !nkeys.IsValidAccountID(claims.Subject):
 		return bad("bad activation JWT Subject in request")
-	case !s.mayActivate(claims):
+	case !s.mayActivate(claims, text):
 		return bad("untrusted activation JWT Issuer in request")
 	}
 	if err := validate(claims); err != nil {
@@ -95,14 +96,18 @@ func (s *Server) admitActivation(text string) (*jwt.ActivationClaims, string, er
 	return claims, hash, nil
 }
 
-// mayActivate reports whether the issuer of an activation is a trusted operator, a stored account or one of its signing
+// mayActivate reports whether an activation was signed by a trusted operator, a stored account or one of its signing
 // keys. Accepting any issuer would let anyone fill the disk.
-func (s *Server) mayActivate(claims *jwt.ActivationClaims) bool {
-	if nkeys.IsValidPublicOperatorKey(claims.Issuer) {
+func (s *Server) mayActivate(claims *jwt.ActivationClaims, text string) bool {
+	if nkeys.IsValidOperatorID(claims.Issuer) {
 		return s.trusted(claims.Issuer)
 	}
 	exporter := s.store.load(exporterOf(claims))
-	return exporter != nil && (claims.Issuer == exporter.key || slices.Contains(exporter.signers, claims.Issuer))
+	if exporter == nil {
+		return false
+	}
+	public := exporter.publicKey(claims.Issuer)
+	return public != "" && jwtread.Verify(text, public) == nil
 }
 
 // exporterOf returns the account whose export a token activates.

@@ -230,7 +230,7 @@ func accountIn(subject string) string {
 // update stores a JWT that another client published.
 func (b *brokers) update(m *nats.Msg) {
 	key := accountIn(m.Subject)
-	d, err := readDocument(string(m.Data))
+	d, err := readDocument(string(m.Data), b.operatorKeys())
 	switch {
 	case err != nil:
 	case d.key != key:
@@ -356,7 +356,7 @@ func (s *Server) mergeLine(line string) {
 	}
 	var isNew bool
 	before := s.store.load(key)
-	d, err := readDocument(text)
+	d, err := readDocument(text, s.operatorKeys())
 	switch {
 	case err != nil:
 	case d.key != key:
@@ -367,7 +367,7 @@ func (s *Server) mergeLine(line string) {
 		isNew, err = s.store.merge(d)
 	}
 	if err != nil {
-		s.log.Warnf("refused the JWT of account %.56q in a pack: %v", key, err)
+		s.log.Warnf("refused the JWT of account %.120q in a pack: %v", key, err)
 	}
 	if !isNew || before == nil { // no broker can have fetched an earlier JWT
 		return

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/trellismq/trellis/internal/base/armor"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
@@ -24,7 +25,8 @@ type document struct {
 	issued    int64
 	expires   time.Time // zero means never
 	sum       [sha256.Size]byte
-	signers   []string // the account's signing keys, without its own key
+	principal string       // the account's own public key, which a rotation replaces
+	signers   jwtread.Keys // the account's signing keys, without its own key
 
 	revocations jwt.RevocationList // of users
 }
@@ -34,18 +36,18 @@ var (
 	errWrongAccount = errors.New("the JWT belongs to another account")
 )
 
-func readDocument(text string) (*document, error) {
-	_, d, err := decode(text)
+func readDocument(text string, trusted jwtread.Keys) (*document, error) {
+	_, d, err := decode(text, trusted)
 	return d, err
 }
 
-// decode reads an account JWT and verifies its signature.
-func decode(text string) (*jwt.AccountClaims, *document, error) {
+// decode reads an account JWT and verifies its signature, unless that is post-quantum and its issuer untrusted.
+func decode(text string, trusted jwtread.Keys) (*jwt.AccountClaims, *document, error) {
 	text = strings.TrimSpace(text)
 	if len(text) > jwt.MaxTokenSize {
 		return nil, nil, errTooLarge
 	}
-	claims, err := jwt.DecodeAccountClaims(text)
+	claims, err := jwtread.Account(text, trusted)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -54,8 +56,8 @@ func decode(text string) (*jwt.AccountClaims, *document, error) {
 	}
 	d := &document{
 		key: claims.Subject, text: text, id: claims.ID, issuer: claims.Issuer,
-		issued: claims.IssuedAt, sum: sha256.Sum256([]byte(text)), signers: claims.SigningKeys.Keys(),
-		revocations: claims.Revocations,
+		issued: claims.IssuedAt, sum: sha256.Sum256([]byte(text)), revocations: claims.Revocations,
+		principal: claims.PrincipalPublicKey(), signers: jwtread.KeysOf(claims.SigningKeys.Keys()...),
 	}
 	if claims.Expires != 0 {
 		d.expires = time.Unix(claims.Expires, 0)
@@ -65,6 +67,14 @@ func decode(text string) (*jwt.AccountClaims, *document, error) {
 
 // expired reports whether the JWT has expired.
 func (d *document) expired(now time.Time) bool { return !d.expires.IsZero() && !d.expires.After(now) }
+
+// publicKey returns the account's own key or the signing key with an ID, or "" if it has no such key.
+func (d *document) publicKey(id string) string {
+	if id == jwtread.ID(d.principal) {
+		return d.principal
+	}
+	return d.signers[id]
+}
 
 // olderThan reports whether other replaces d when servers synchronize. Within one second, revocations decide.
 func (d *document) olderThan(other *document) bool {
@@ -85,7 +95,7 @@ func (d *document) lacksRevocationOf(other *document) bool {
 // operator holds the trusted keys. It is immutable.
 type operator struct {
 	text string
-	keys map[string]bool
+	keys jwtread.Keys
 }
 
 func readOperator(file string) (*operator, error) {
@@ -97,9 +107,9 @@ func readOperator(file string) (*operator, error) {
 	if err != nil {
 		return nil, fmt.Errorf("operator: %s: %w", file, err)
 	}
-	o := &operator{text: text, keys: map[string]bool{claims.Subject: !claims.StrictSigningKeyUsage}}
-	for _, key := range claims.SigningKeys {
-		o.keys[key] = true
+	o := &operator{text: text, keys: jwtread.KeysOf(claims.SigningKeys...)}
+	if !claims.StrictSigningKeyUsage {
+		o.keys[claims.Subject] = claims.SubjectPublicKey()
 	}
 	return o, nil
 }

@@ -51,7 +51,7 @@ func (l layout) isAccountFile(path string) bool {
 	if l.nsc {
 		return path == filepath.Join(l.root, "accounts", name, name+suffix)
 	}
-	return nkeys.IsValidPublicAccountKey(name) && path == l.file(name)
+	return nkeys.IsValidAccountID(name) && path == l.file(name)
 }
 
 // key returns the account key in a file's name, or "" in an nsc folder.

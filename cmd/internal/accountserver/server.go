@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/cmd/daemon/logging"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
 
@@ -48,6 +49,7 @@ func New(o *Options, log *logging.Log) (*Server, error) {
 		return nil, err
 	}
 	s.store.trusted = s.trusted
+	s.store.keys = s.operatorKeys
 	file := o.OperatorFile
 	if file == "" {
 		file = s.store.operator()
@@ -62,7 +64,7 @@ func New(o *Options, log *logging.Log) (*Server, error) {
 	if o.SystemAccountFile != "" {
 		text, err := readJWT(o.SystemAccountFile)
 		if err == nil {
-			s.system, err = readDocument(text)
+			s.system, err = readDocument(text, s.operatorKeys())
 		}
 		if err != nil {
 			return nil, fmt.Errorf("system account: %s: %w", o.SystemAccountFile, err)
@@ -227,7 +229,15 @@ func (s *Server) rereadOperator(path string) {
 // trusted reports whether a key may sign accounts. Without an operator, every key may.
 func (s *Server) trusted(key string) bool {
 	o := s.operator.Load()
-	return o == nil || o.keys[key]
+	return o == nil || o.keys.Has(key)
+}
+
+// operatorKeys returns the keys that may sign accounts, or nil without an operator.
+func (s *Server) operatorKeys() jwtread.Keys {
+	if o := s.operator.Load(); o != nil {
+		return o.keys
+	}
+	return nil
 }
 
 func (s *Server) cleanUp(ctx context.Context, every time.Duration) {

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/abspath"
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/issuetime"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 )
 
 // store holds the account JWTs of a folder. It serves reads from memory, and rereads a file when the watcher reports a
@@ -23,6 +24,7 @@ type store struct {
 	layout
 	readOnly bool
 	trusted  func(issuer string) bool
+	keys     func() jwtread.Keys // of the operator
 
 	writing sync.Mutex // held while a file and the index change
 	mu      sync.RWMutex
@@ -45,6 +47,7 @@ var (
 func openStore(o *Store) (*store, error) {
 	s := &store{index: make(map[string]entry), paths: make(map[string]string)}
 	s.trusted = func(string) bool { return true }
+	s.keys = func() jwtread.Keys { return nil }
 	s.readOnly = o.ReadOnly || o.NSC != ""
 	folder := o.Dir
 	if o.NSC != "" {
@@ -145,7 +148,7 @@ func (s *store) loadLast(key string) *document {
 	if err != nil {
 		return nil
 	}
-	d, _ := readDocument(text) // nil if the file is damaged
+	d, _ := readDocument(text, s.keys()) // nil if the file is damaged
 	return d
 }
 
@@ -226,7 +229,7 @@ func (s *store) refresh(path string) (*document, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, err := readDocument(text)
+	d, err := readDocument(text, s.keys())
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

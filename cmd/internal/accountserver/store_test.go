@@ -24,7 +24,7 @@ func made(t *testing.T, account nkeys.KeyPair, name string) *document {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := readDocument(text)
+	d, err := readDocument(text, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nats-io/nkeys"
+
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/snippet"
 	"github.com/trellismq/trellis/sdk/option"
@@ -144,8 +146,10 @@ func protects(field option.Field) bool {
 		isJWT := func(s string) bool { return strings.HasSuffix(s, ".jwt") || strings.HasPrefix(s, "eyJ") }
 		return anyText(value, isJWT)
 	case "trusted_keys":
-		const keyLength = 56
-		return anyText(value, func(s string) bool { return len(s) == keyLength && strings.HasPrefix(s, "O") })
+		const shortestKey = 56
+		return anyText(value, func(s string) bool {
+			return len(s) == shortestKey && strings.HasPrefix(s, "O") || nkeys.IsValidPublicOperatorKey(s)
+		})
 	}
 	return false
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/core/mesh/peerproto"
-	"github.com/trellismq/trellis/internal/base/algorithm"
+	"github.com/trellismq/trellis/internal/base/nonce"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
@@ -73,9 +73,6 @@ func parseCredentials(content []byte) (c credentials, err error) {
 		case c.jwt == "" && bytes.HasPrefix(line, []byte("eyJ")) && bytes.Count(line, []byte(".")) == 2:
 			c.jwt = string(line)
 		case c.key == nil && bytes.HasPrefix(line, []byte("SU")):
-			if err := algorithm.CheckKey(string(line)); err != nil {
-				return credentials{}, err
-			}
 			c.key, err = nkeys.FromSeed(line)
 			if err != nil {
 				return credentials{}, errors.New("its nkey seed is damaged")
@@ -89,7 +86,7 @@ func parseCredentials(content []byte) (c credentials, err error) {
 }
 
 // addTo fills in the credentials of CONNECT. A user without a password may also be a token.
-func (c *credentials) addTo(connect *peerproto.LeafConnect, nonce string) (err error) {
+func (c *credentials) addTo(connect *peerproto.LeafConnect, challenge string) (err error) {
 	password, hasPassword := c.user.Password()
 	connect.User = c.user.Username()
 	connect.Password = password
@@ -100,7 +97,7 @@ func (c *credentials) addTo(connect *peerproto.LeafConnect, nonce string) (err e
 	if c.key == nil {
 		return nil
 	}
-	if strings.HasPrefix(nonce, "{") { // the signature could pass for that of a document
+	if strings.HasPrefix(challenge, "{") { // the signature could pass for that of a document
 		return errors.New("the nonce is a JSON object")
 	}
 	if c.jwt == "" {
@@ -109,7 +106,7 @@ func (c *credentials) addTo(connect *peerproto.LeafConnect, nonce string) (err e
 			return err
 		}
 	}
-	signature, err := c.key.Sign([]byte(nonce))
+	signature, err := nonce.Leaf.Sign(c.key, []byte(challenge))
 	connect.Signature = base64.RawURLEncoding.EncodeToString(signature)
 	return err
 }

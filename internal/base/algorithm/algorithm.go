@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/nats-io/nkeys"
 )
 
-// The supported algorithms of JWTs.
+// The Ed25519 algorithms of JWTs.
 const (
 	// Current is that of version 2.
 	Current = "ed25519-nkey"
@@ -17,27 +19,44 @@ const (
 	Legacy = "ed25519"
 )
 
-// IsPostQuantum reports whether a name is that of a post-quantum algorithm for JWTs.
-func IsPostQuantum(name string) bool {
-	return name == "ML-DSA-44" || name == "ML-DSA-65" || name == "ML-DSA-87"
+// PostQuantum lists the post-quantum signature algorithms, from the shortest keys to the longest.
+var PostQuantum = []nkeys.Alg{nkeys.AlgMLDSA44, nkeys.AlgMLDSA65, nkeys.AlgMLDSA87}
+
+// Name returns the algorithm of a key as allowed_algorithms spells it.
+func Name(of nkeys.Alg) string {
+	if of.IsPostQuantum() {
+		return strings.ToUpper(of.String())
+	}
+	return of.String()
 }
 
-// Allowed is the value of the option allowed_algorithms. An empty one allows all that are supported.
+// IsPostQuantum reports whether a name is that of a post-quantum algorithm for JWTs.
+func IsPostQuantum(name string) bool {
+	return slices.ContainsFunc(PostQuantum, func(a nkeys.Alg) bool { return Name(a) == name })
+}
+
+// Allowed is the value of the option allowed_algorithms. An empty one allows all.
 type Allowed []string
 
 func (a Allowed) has(name string) bool {
 	return slices.ContainsFunc(a, func(entry string) bool { return strings.EqualFold(entry, name) })
 }
 
-// Effective returns the supported algorithms that the list names or implies.
+// Effective returns the algorithms that the list names or implies, each once and in its usual spelling.
 func (a Allowed) Effective() []string {
-	switch {
-	case a.has(Legacy):
-		return []string{Legacy, Current}
-	case a.has(Current):
-		return []string{Current}
+	var names []string
+	for _, name := range a {
+		if !IsPostQuantum(name) {
+			name = strings.ToLower(name)
+		}
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
 	}
-	return nil
+	if a.has(Legacy) && !a.has(Current) {
+		names = append(names, Current)
+	}
+	return names
 }
 
 // Validate checks a list that is written in a configuration.
@@ -47,57 +66,53 @@ func (a Allowed) Validate() error {
 	}
 	for _, name := range a {
 		if !IsPostQuantum(name) && !(Allowed{Current, Legacy}).has(name) {
-			return fmt.Errorf("unsupported algorithm %q in allowed_algorithms: use %q or %q", name, Current, Legacy)
+			return fmt.Errorf("unsupported algorithm %q in allowed_algorithms: use %s, %s, ML-DSA-44, ML-DSA-65 or "+
+				"ML-DSA-87", name, Current, Legacy)
 		}
-	}
-	if a.Effective() == nil {
-		return fmt.Errorf("allowed_algorithms has only post-quantum algorithms (%s), which Trellis does not support: "+
-			"add %q", strings.Join(a, ", "), Current)
 	}
 	return nil
 }
 
-// Check returns an error if a JWT, which the caller has verified, has an algorithm that is not allowed.
+// Allows reports whether keys of an algorithm may sign.
+func (a Allowed) Allows(of nkeys.Alg) bool {
+	return len(a) == 0 || a.has(Name(of)) || of == nkeys.AlgEd25519 && a.has(Current)
+}
+
+// CheckKey returns an error if a public key, or the key with an ID, may not sign.
+func (a Allowed) CheckKey(key string) error {
+	if len(a) == 0 {
+		return nil
+	}
+	if of := nkeys.Algorithm(key); !a.Allows(of) {
+		return fmt.Errorf("the key's algorithm %q is not in allowed_algorithms", Name(of))
+	}
+	return nil
+}
+
+// Check returns an error if a JWT, which the caller has decoded, has an algorithm that is not allowed.
 func (a Allowed) Check(token string) error {
-	if len(a) == 0 || a.has(Legacy) {
+	if len(a) == 0 {
 		return nil
 	}
-	var header struct{ Alg string }
-	var claims struct{ Type string } // only version 1 has it there; its signature does not cover the header
-	parts := strings.SplitN(token, ".", 3)
-	isReadable := len(parts) == 3 && decode(parts[0], &header) && decode(parts[1], &claims)
-	if isReadable && strings.EqualFold(header.Alg, Current) && claims.Type == "" {
+	name := ofJWT(token)
+	if a.has(name) || strings.EqualFold(name, Current) && a.has(Legacy) {
 		return nil
 	}
-	return fmt.Errorf("the JWT's algorithm %q is not in allowed_algorithms", Legacy)
+	return fmt.Errorf("the JWT's algorithm %q is not in allowed_algorithms", name)
 }
 
-func decode(part string, into any) bool {
+// ofJWT returns the algorithm in a JWT's header, or "" if that cannot be read. The signature of version 1 does not
+// cover the header, but the decoder refuses such a JWT with another header than Legacy.
+func ofJWT(token string) string {
+	part, _, _ := strings.Cut(token, ".")
 	text, err := base64.RawURLEncoding.DecodeString(part)
-	return err == nil && json.Unmarshal(text, into) == nil
-}
-
-const (
-	minKeyLength = 56
-	keyAlphabet  = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
-	keyRoles     = "OAUNCX"
-)
-
-// keyAlgorithms are the post-quantum algorithms, by the letters that follow the role of an nkey.
-var keyAlgorithms = map[string]string{
-	"PQ2": "ML-DSA-44", "PQ3": "ML-DSA-65", "PQ5": "ML-DSA-87", "PQW": "X-Wing with ML-DSA-44",
-}
-
-// CheckKey returns an error if a text looks like a post-quantum nkey: a public key, its ID, or a seed. The error does
-// not quote it.
-func CheckKey(text string) error {
-	key := strings.TrimPrefix(text, "S")
-	if len(key) < minKeyLength || !strings.Contains(keyRoles, key[:1]) {
-		return nil
+	if err != nil {
+		return ""
 	}
-	name, found := keyAlgorithms[key[1:4]]
-	if !found || strings.Trim(key, keyAlphabet) != "" {
-		return nil
+	var header map[string]any // a struct would also match "ALG", which the decoder ignores
+	if json.Unmarshal(text, &header) != nil {
+		return ""
 	}
-	return fmt.Errorf("post-quantum keys (%s) are not supported: use an Ed25519 or X25519 key", name)
+	name, _ := header["alg"].(string)
+	return name
 }

@@ -1,3 +1,2 @@
-// Package algorithm recognizes the signature algorithms of JWTs and nkeys, including the post-quantum ones that
-// Trellis does not support.
+// Package algorithm names the signature algorithms of JWTs and nkeys, and applies the option allowed_algorithms.
 package algorithm

@@ -1,7 +1,6 @@
 package clientfiles
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -11,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"github.com/trellismq/trellis/internal/base/algorithm"
 	"github.com/trellismq/trellis/internal/base/armor"
 	"github.com/trellismq/trellis/internal/base/homedir"
+	"github.com/trellismq/trellis/internal/base/nonce"
 	"github.com/trellismq/trellis/sdk/textfile"
 	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
@@ -31,6 +30,19 @@ func Credentials(path string) nats.Option {
 		token, err := nkeys.ParseDecoratedJWT(text)
 		return strings.TrimSpace(token), err
 	}, signer(path))
+}
+
+// JWTAndSeed authenticates with a user JWT and its seed. Unlike the option of nats.go, it signs with the context that
+// a post-quantum key needs.
+func JWTAndSeed(token, seed string) nats.Option {
+	return nats.UserJWT(func() (string, error) { return token, nil }, func(challenge []byte) ([]byte, error) {
+		pair, err := nkeys.FromSeed([]byte(seed))
+		if err != nil {
+			return nil, fmt.Errorf("unable to extract key pair from seed: %w", err)
+		}
+		defer pair.Wipe()
+		return nonce.Client.Sign(pair, challenge)
+	})
 }
 
 // readArmored reads a file with a JWT or a seed. The caller clears the result.
@@ -66,22 +78,17 @@ func readSeed(path string) (nkeys.KeyPair, error) {
 		return nil, err
 	}
 	defer clear(text)
-	for word := range bytes.FieldsSeq(text) {
-		if err := algorithm.CheckKey(string(word)); err != nil {
-			return nil, err
-		}
-	}
 	return nkeys.ParseDecoratedNKey(text)
 }
 
 func signer(path string) nats.SignatureHandler {
-	return func(nonce []byte) ([]byte, error) {
+	return func(challenge []byte) ([]byte, error) {
 		pair, err := readSeed(path)
 		if err != nil {
 			return nil, fmt.Errorf("reading the seed in %s: %w", path, err)
 		}
 		defer pair.Wipe()
-		return pair.Sign(nonce)
+		return nonce.Client.Sign(pair, challenge)
 	}
 }
 

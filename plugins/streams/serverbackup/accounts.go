@@ -21,7 +21,7 @@ import (
 
 // accountFileName matches the files of the resolver: a JWT, one that was deleted or has expired, and a request to
 // delete accounts. The directory may hold others, such as keys. See package jwt of the authenticators.
-var accountFileName = regexp.MustCompile(`^(A[A-Z2-7]{55}\.jwt(\.deleted|\.expired)?|[\w-]+\.deletion)$`)
+var accountFileName = regexp.MustCompile(`^(A[A-Z2-7]{55,110}\.jwt(\.deleted|\.expired)?|[\w-]+\.deletion)$`)
 
 // AccountFile is a file in the directory of the account resolver.
 type AccountFile struct {

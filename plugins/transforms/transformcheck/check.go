@@ -106,7 +106,7 @@ func Account(o *config.Options, resolves bool, name string) error {
 	}
 	operator := hasOperator(o)
 	switch {
-	case slices.Contains(known, name), operator && nkeys.IsValidPublicAccountKey(name):
+	case slices.Contains(known, name), operator && nkeys.IsValidAccountID(name):
 		return nil
 	case operator:
 		return fmt.Errorf("%q is not an account's public key, which is its name in operator mode", name)

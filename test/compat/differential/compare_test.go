@@ -140,7 +140,7 @@ func decode(data []byte) any {
 	if !json.Valid(data) {
 		return string(data)
 	}
-	// Trellis reports the last version without post-quantum keys.
+	// Trellis reports the version before it; see the compatibility page.
 	data = bytes.ReplaceAll(data, []byte(`"2.15.4"`), []byte(`"2.15.3"`))
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
-	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/test/kit/realm"
 )
@@ -17,9 +16,10 @@ func daysFromNow(days int) int64 { return time.Now().AddDate(0, 0, days).Unix() 
 
 // scopedKey adds a scoped signing key to an account.
 func scopedKey(t *testing.T, a *realm.Account, change func(*jwt.UserPermissionLimits)) realm.Key {
-	key := realm.NewKey(t, nkeys.CreateAccount)
+	t.Helper()
+	key := a.SigningKey()
 	scope := jwt.NewUserScope()
-	scope.Key = key.Public
+	scope.Key = key.Full
 	change(&scope.Template)
 	a.Claims.SigningKeys.AddScopedSigner(scope)
 	return key
@@ -287,7 +287,8 @@ func TestJWTStrictSigningKeysAndPinnedAccounts(t *testing.T) {
 	}
 	reader := importer.UserBy(importer.SigningKey())
 	// nats-server 2.15.3 accepts this token too, so working imports may depend on it.
-	p.expect("activation by the account key", pair[bool]{trellis: true}, []probe{reaches(u, "p.plain", reader, ">")})
+	want := pair[bool]{trellis: !a.Algorithm().IsPostQuantum()}
+	p.expect("activation by the account key", want, []probe{reaches(u, "p.plain", reader, ">")})
 	p.refused("activation by the account key as a signing key", reaches(u, "p.named", reader, ">"))
 	p.run(fmt.Sprintf("resolver_pinned_accounts: [%s, %s]\n", a.Public, importer.Public))
 }

@@ -17,13 +17,14 @@ type privateImport struct {
 	imported           *jwt.Import
 	token              *jwt.ActivationClaims // nil for none
 	signer             realm.Key
+	user               *realm.User // of the exporter
 }
 
 // crosses probes whether a message crosses a private import after changes to its claims.
 func crosses(p *accessPlan, kind jwt.ExportType, change func(*privateImport)) probe {
 	exporter, importer := p.account(), p.account()
 	x := &privateImport{
-		exporter: exporter, importer: importer, signer: exporter.Key,
+		exporter: exporter, importer: importer, signer: exporter.Key, user: exporter.User(),
 		export:   &jwt.Export{Subject: "p.*", Type: kind, TokenReq: true},
 		imported: &jwt.Import{Account: exporter.Public, Subject: "p.a", Type: kind},
 		token:    jwt.NewActivationClaims(importer.Public),
@@ -35,14 +36,15 @@ func crosses(p *accessPlan, kind jwt.ExportType, change func(*privateImport)) pr
 	}
 	exporter.Claims.Exports.Add(x.export)
 	importer.Claims.Imports.Add(x.imported)
+	from, to := x.user, importer.User()
 	if kind == jwt.Service {
-		exporter, importer = importer, exporter
+		from, to = to, from
 	}
 	subject := string(x.imported.Subject)
 	if subject == "p.*" {
 		subject = "p.b"
 	}
-	return reaches(exporter.User(), subject, importer.User(), "*.*")
+	return reaches(from, subject, to, "*.*")
 }
 
 func TestJWTActivations(t *testing.T) {

@@ -45,7 +45,7 @@ func login(t *testing.T, addr string, user *realm.User) (*probeConn, bool) {
 	if err := json.Unmarshal([]byte(strings.TrimPrefix(c.next(), "INFO ")), &info); err != nil {
 		t.Fatal(err)
 	}
-	signature, err := user.Sign([]byte(info.Nonce))
+	signature, err := user.SignNonce([]byte(info.Nonce))
 	if err != nil {
 		t.Fatal(err)
 	}

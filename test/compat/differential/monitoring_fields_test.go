@@ -33,7 +33,7 @@ var (
 		`compression|cmdline\.\*)$`)
 	// variableParts are replaced in all texts and keys.
 	variableParts = map[*regexp.Regexp]string{
-		regexp.MustCompile(`\bN[A-Z2-7]{55}\b`):                      "<server>",
+		regexp.MustCompile(`\bN[A-Z2-7]{55,110}\b`):                  "<server>",
 		regexp.MustCompile(`^20\d\d-\d\d-\d\dT[\d:.]+(Z|[+-].{5})$`): "<time>",
 		regexp.MustCompile(`(127\.0\.0\.1):\d+`):                     "$1:<port>",
 		regexp.MustCompile(`^(_INBOX|\$LDS|_R_)\.[^.]+`):             "$1.<random>",

@@ -49,6 +49,10 @@ var monitoringDifferences = newDifferenceTable(
 
 	// Other values.
 	knownDifference{
+		operation: ".*(/varz|VARZ)", path: `(data\.)?key_algorithms\.\*`, when: trellisAlsoHas(`"ed25519"`),
+		reason: "The server's own key is an Ed25519 key under a post-quantum operator too.",
+	},
+	knownDifference{
 		operation: ".*", path: `(.*\.)?config\.(sync_always|sync_interval)`,
 		reason: "Trellis syncs a message before it acknowledges it.",
 	},

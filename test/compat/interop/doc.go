@@ -19,7 +19,7 @@
 // The packages standardwebhooks of Python and npm verify the requests of the module webhooks.
 //
 // The clients' packages come from the network, so the clients are skipped unless TRELLIS_INTEROP is set; .ci/run sets it. A client whose
-// toolchain is missing is skipped too. The tools of NATS, nats and nsc, are run where they are installed. Rust, Java and nsc
+// toolchain is missing is skipped too. The tools of NATS, nats and nsc, are run where they are installed. Rust and Java
 // run at full size only.
 //
 // The MQTT tests run mosquitto_pub and mosquitto_sub where they are installed, and the Paho client for Python.

@@ -13,14 +13,21 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // The tool that people manage operators, accounts and users with writes the configuration of a
 // server and then pushes, pulls, revokes and prunes there.
 func TestNSC(t *testing.T) {
-	testsize.FullOnly(t)
 	t.Parallel()
+	for _, algorithm := range []string{"mldsa44", "ed25519"} {
+		t.Run(algorithm, func(t *testing.T) {
+			t.Parallel()
+			manageWithNSC(t, algorithm)
+		})
+	}
+}
+
+func manageWithNSC(t *testing.T, algorithm string) {
 	tool, err := exec.LookPath("nsc")
 	if err != nil {
 		t.Skip("NOT TESTED: nsc, which is not installed")
@@ -35,9 +42,9 @@ func TestNSC(t *testing.T) {
 			t.Fatalf("nsc %s: %v, want %q in\n%s", arguments, err, want, text)
 		}
 	}
-	nsc("add operator --generate-signing-key --sys --name SHOP", "")
+	nsc("add operator --generate-signing-key --sys --name SHOP --alg "+algorithm, "")
 	nsc("add account ORDERS", "")
-	nsc("add user --account ORDERS alice", "")
+	nsc("add user --account ORDERS --alg ed25519 alice", "")
 	file := filepath.Join(home, "full.conf")
 	nsc("generate config --nats-resolver --config-file "+file, "")
 	config, err := os.ReadFile(file)
@@ -51,7 +58,7 @@ func TestNSC(t *testing.T) {
 	nsc("tool rtt --account ORDERS --user alice", "round trip time")
 	nsc("tool pub --account ORDERS --user alice orders.new 1", `Published [orders.new] : "1"`)
 	closed := make(chan error, 1)
-	natsgo.Connect(t, broker.URL(""), nats.UserCredentials(filepath.Join(home, "creds", "SHOP", "ORDERS", "alice.creds")), nats.NoReconnect(),
+	natsgo.Connect(t, broker.URL(""), nats.UserCredentials(filepath.Join(home, "keys", "creds", "SHOP", "ORDERS", "alice.creds")), nats.NoReconnect(),
 		nats.ClosedHandler(func(nc *nats.Conn) { closed <- nc.LastError() }))
 
 	nsc("add account BILLING", "")

@@ -1,11 +1,14 @@
 package realm
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/nats-io/jwt/v2"
@@ -14,26 +17,6 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/wire"
 )
-
-// Key is a key pair with its public half.
-type Key struct {
-	nkeys.KeyPair
-	Public string
-}
-
-// NewKey makes a key pair, such as NewKey(tb, nkeys.CreateUser).
-func NewKey(tb testing.TB, create func() (nkeys.KeyPair, error)) Key {
-	tb.Helper()
-	pair, err := create()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	public, err := pair.PublicKey()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return Key{pair, public}
-}
 
 // Encode signs claims.
 func Encode(tb testing.TB, claims jwt.Claims, by Key) string {
@@ -54,16 +37,27 @@ type Realm struct {
 	// JWT is the operator's.
 	JWT string
 	tb  testing.TB
+
+	kind Kind
+	made [256]atomic.Int32 // keys, by their role
+}
+
+// New makes a realm of the kind that KindVariable names.
+func New(tb testing.TB, changes ...func(*jwt.OperatorClaims)) *Realm {
+	tb.Helper()
+	return Kind(cmp.Or(os.Getenv(KindVariable), string(Ed25519))).New(tb, changes...)
 }
 
 // New makes a realm; changes are made to the operator's claims before they are signed.
-func New(tb testing.TB, changes ...func(*jwt.OperatorClaims)) *Realm {
+func (k Kind) New(tb testing.TB, changes ...func(*jwt.OperatorClaims)) *Realm {
 	tb.Helper()
-	r := &Realm{Key: NewKey(tb, nkeys.CreateOperator), Signing: NewKey(tb, nkeys.CreateOperator), tb: tb}
+	r := &Realm{kind: k, tb: tb}
+	r.Key = r.NewKey(nkeys.PrefixByteOperator)
+	r.Signing = r.NewKey(nkeys.PrefixByteOperator)
 	r.System = r.Account("SYS")
-	claims := jwt.NewOperatorClaims(r.Public)
+	claims := jwt.NewOperatorClaims(r.Full)
 	claims.Name = "realm"
-	claims.SigningKeys.Add(r.Signing.Public)
+	claims.SigningKeys.Add(r.Signing.Full)
 	claims.SystemAccount = r.System.Public
 	for _, change := range changes {
 		change(claims)
@@ -106,8 +100,13 @@ type Account struct {
 // Account makes an account without limits.
 func (r *Realm) Account(name string) *Account {
 	r.tb.Helper()
-	a := &Account{Key: NewKey(r.tb, nkeys.CreateAccount), realm: r}
-	a.Claims = jwt.NewAccountClaims(a.Public)
+	return r.AccountOf(name, r.NewKey(nkeys.PrefixByteAccount))
+}
+
+// AccountOf makes an account without limits that has this key.
+func (r *Realm) AccountOf(name string, key Key) *Account {
+	a := &Account{Key: key, realm: r}
+	a.Claims = jwt.NewAccountClaims(a.Full)
 	a.Claims.Name = name
 	return a
 }
@@ -143,8 +142,17 @@ func said(tb testing.TB, claims *jwt.AccountClaims) string {
 
 // SigningKey adds a signing key to the account.
 func (a *Account) SigningKey() Key {
-	key := NewKey(a.realm.tb, nkeys.CreateAccount)
-	a.Claims.SigningKeys.Add(key.Public)
+	key := a.realm.NewKey(nkeys.PrefixByteAccount)
+	a.Claims.SigningKeys.Add(key.Full)
+	return key
+}
+
+// Rotate gives the account a new post-quantum key of its own, which it returns. The account keeps its ID.
+func (a *Account) Rotate() Key {
+	key := NewKeyOf(a.realm.tb, nkeys.PrefixByteAccount, nkeys.AlgMLDSA44)
+	if err := a.Claims.SetPrincipal(key.Full); err != nil {
+		a.realm.tb.Fatal(err)
+	}
 	return key
 }
 
@@ -161,8 +169,11 @@ func (a *Account) User(changes ...func(*jwt.UserClaims)) *User { return a.UserBy
 // UserBy makes a user of the account signed by another key.
 func (a *Account) UserBy(signer Key, changes ...func(*jwt.UserClaims)) *User {
 	a.realm.tb.Helper()
-	u := &User{Key: NewKey(a.realm.tb, nkeys.CreateUser), tb: a.realm.tb}
-	claims := jwt.NewUserClaims(u.Public)
+	u := &User{Key: a.realm.NewKey(nkeys.PrefixByteUser), tb: a.realm.tb}
+	if !signer.Algorithm().IsPostQuantum() { // it cannot sign a post-quantum user
+		u.Key = NewKey(a.realm.tb, nkeys.CreateUser)
+	}
+	claims := jwt.NewUserClaims(u.Full)
 	if signer.Public != a.Public {
 		claims.IssuerAccount = a.Public
 	}
@@ -180,14 +191,14 @@ func (u *User) Showing(token string) *User { return &User{Key: u.Key, JWT: token
 func (u *User) Option() nats.Option {
 	return nats.UserJWT(
 		func() (string, error) { return u.JWT, nil },
-		func(nonce []byte) ([]byte, error) { return u.Sign(nonce) })
+		u.SignNonce)
 }
 
 // Members are the members of CONNECT that log the user in on a connection.
 func (u *User) Members(c *wire.Conn) string {
 	u.tb.Helper()
 	nonce, _ := c.Info()["nonce"].(string)
-	signature, err := u.Sign([]byte(nonce))
+	signature, err := u.SignNonce([]byte(nonce))
 	if err != nil {
 		u.tb.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func spent(b *testing.B, s *server.Server) time.Duration {
 }
 
 // resident is how much memory the program has, in bytes.
-func resident(b *testing.B, s *server.Server) int {
+func resident(b testing.TB, s *server.Server) int {
 	b.Helper()
 	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", s.PID()))
 	if err != nil {

@@ -125,7 +125,6 @@ func TestAllowedAlgorithms(t *testing.T) {
 	relabelled := u.JWT[:strings.Index(u.JWT, ".")] + oldUser[strings.Index(oldUser, "."):]
 	config := r.Config(full(""), r.System, a) + "allowed_algorithms: "
 	s := startProgram(t, config+"[ED25519, ML-DSA-65]")
-	s.WaitFor("ML-DSA-65 has no effect")
 	live := natsgo.Connect(t, s.URL(""), u.Showing(oldUser).Option(), nats.NoReconnect())
 	expectReload(t, s, config+"ed25519-nkey", "Reloaded server configuration")
 	await(t, "the end of the connection", live.IsClosed)
@@ -133,15 +132,7 @@ func TestAllowedAlgorithms(t *testing.T) {
 	shutOut(t, s, u.Showing(oldUser))
 	shutOut(t, s, u.Showing(relabelled))
 	refusedPush(t, administrator(t, s, r), a, oldAccount, "not in allowed_algorithms")
-	for list, why := range map[string]string{"[]": "empty", "[rsa]": `"rsa"`, "[ML-DSA-44]": "only post-quantum"} {
+	for list, why := range map[string]string{"[]": "empty", "[rsa]": `"rsa"`, "[ML-DSA-44]": "not in allowed_algorithms"} {
 		aborts(t, config+list, why)
 	}
-}
-
-func TestPostQuantumKeyIsRefusedByName(t *testing.T) {
-	t.Parallel()
-	const why = "post-quantum keys (ML-DSA-44) are not supported"
-	aborts(t, "authorization { users: [{nkey: UPQ2QDSHI3XJGSAQMJETGD4MKNEGBTV2PJBE7ILDMMYPMVEGEU7FNTG6H73A}] }", why)
-	aborts(t, `leafnodes { remotes: [{url: "nats://127.0.0.1:1"
-		nkey: SUPQ2AG6OU77BXNYWHRKIR6VC2B322MUAVRYINWRVXE72K3RYCM3NHQWZZB3A}] }`, why)
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 )
 
@@ -23,23 +22,10 @@ func TestHandbook(t *testing.T) {
 	m.withOpenSSL()
 	m.run("rm /usr/local/bin/trellis")
 	m.follow(t, installPage, "From source")
-	keys := newNSC(t, m)
 	for _, page := range []string{
-		handbook, "docs/guides/auth/operator-mode.md", "docs/guides/daemon/limits.md",
-		"docs/guides/switching/README.md", "docs/guides/daemon/containers.md",
+		handbook, "docs/guides/daemon/limits.md", "docs/guides/switching/README.md", "docs/guides/daemon/containers.md",
 	} {
-		for _, s := range steps(readFile(t, page)) {
-			if s.path != "" {
-				m.write(s.path, s.text)
-			}
-			for _, c := range s.commands {
-				if strings.HasPrefix(c.script, "nsc ") {
-					keys.run(t, c.script)
-					continue
-				}
-				m.carryOut(t, page, c)
-			}
-		}
+		m.followText(t, page, readFile(t, page))
 	}
 }
 
@@ -81,7 +67,13 @@ func (m *machine) carryOut(t *testing.T, page string, c transcript) {
 // follow writes the files and runs the commands of one section of a page.
 func (m *machine) follow(t *testing.T, page, heading string) {
 	t.Helper()
-	for _, s := range steps(section(t, page, heading)) {
+	m.followText(t, page, section(t, page, heading))
+}
+
+// followText is follow for any text of a page.
+func (m *machine) followText(t *testing.T, page, text string) {
+	t.Helper()
+	for _, s := range steps(text) {
 		if s.path != "" {
 			m.write(s.path, s.text)
 		}

@@ -31,6 +31,8 @@ var driverLibraries = []string{
 	"internal/base/accounthash",
 	"internal/base/accountname",
 	"internal/base/algorithm",
+	"internal/base/jwtread",
+	"internal/base/nonce",
 	"internal/base/issuetime",
 	"internal/base/certnames",
 	"internal/base/descriptors",

@@ -1,11 +1,11 @@
 package configuration
 
 import (
-	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/configured"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -13,7 +13,7 @@ import (
 // A resolver other than MEMORY may get it later, and so may an authenticator.
 func checkSystemAccount(o *config.Options, report *option.Report) {
 	key, resolver := o.System.Account, o.Operator.Resolver
-	if !nkeys.IsValidPublicAccountKey(key) || len(o.Auth) > 0 || len(o.Accounts) > 0 {
+	if !nkeys.IsValidAccountID(key) || len(o.Auth) > 0 || len(o.Accounts) > 0 {
 		return
 	}
 	if !configured.OperatorMode(o) {
@@ -23,7 +23,7 @@ func checkSystemAccount(o *config.Options, report *option.Report) {
 	if resolver == nil || resolver.Type != config.ResolverMemory {
 		return
 	}
-	claims, err := jwt.DecodeAccountClaims(o.Operator.Preload[key])
+	claims, err := jwtread.Account(o.Operator.Preload[key], nil)
 	if err != nil || claims.Subject != key {
 		report.Errorf(o.Pos("resolver"), "resolver_preload lacks a valid JWT of the system account %s; add it", key)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/nats-io/nkeys"
 	"github.com/urfave/cli/v3"
@@ -26,15 +27,21 @@ func Command() *cli.Command {
 	return &cli.Command{
 		Name:  "nkey",
 		Usage: "make nkeys, sign and verify with them",
-		UsageText: "trellis nkey -gen user [-pubout]\ntrellis nkey -inkey SEED -pubout\ntrellis nkey -sign FILE " +
-			"-inkey SEED\ntrellis nkey -verify FILE -sigfile SIGNATURE [-inkey SEED | -pubin PUBLIC]",
-		Description: `An nkey is an Ed25519 key (a curve key: X25519). Its seed, which begins with S, is the ` +
-			`secret; the public key stands in configurations.
+		UsageText: "trellis nkey -gen user [-alg ALGORITHM] [-pubout]\ntrellis nkey -inkey SEED -pubout\n" +
+			"trellis nkey -sign FILE -inkey SEED\n" +
+			"trellis nkey -verify FILE -sigfile SIGNATURE [-inkey SEED | -pubin PUBLIC]",
+		Description: `An nkey is an Ed25519 or ML-DSA key (a curve key: X25519 or X-Wing). Its seed, which begins ` +
+			`with S, is the secret; the public key stands in configurations.
 A file that is called - is standard input.`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{
 				Name:  "gen",
 				Usage: "make a key of this `TYPE`: user, account, server, cluster, operator, curve (or x25519)",
+			},
+			&cli.StringFlag{
+				Name: "alg",
+				Usage: "`ALGORITHM` for -gen: ed25519 (default), ml-dsa-44, ml-dsa-65 or ml-dsa-87; " +
+					"of a curve key, x25519 (default) or xwing-ml-dsa-44",
 			},
 			&cli.BoolFlag{Name: "pubout", Usage: "print the public key: of the key made, or of the one in -inkey"},
 			&cli.StringFlag{Name: "inkey", TakesFile: true, Usage: "`FILE` with a seed"},
@@ -66,6 +73,8 @@ func run(ctx context.Context, cmd *cli.Command) error {
 		return generate(ctx, cmd, out)
 	case cmd.String("e") != "":
 		return errEntropyUnused
+	case cmd.IsSet("alg"):
+		return usage.Errorf("-alg is used only together with -gen")
 	case cmd.String("sign") != "":
 		return sign(out, f, cmd.String("sign"), cmd.String("inkey"))
 	case cmd.String("verify") != "":
@@ -99,6 +108,10 @@ func generate(ctx context.Context, cmd *cli.Command, out io.Writer) error {
 		return usage.Errorf("unknown key type %q, want user, account, server, cluster, operator or curve",
 			cmd.String("gen"))
 	}
+	algorithm, err := algorithmOf(kind, cmd.String("alg"))
+	if err != nil {
+		return err
+	}
 	entropy := rand.Reader
 	if name := cmd.String("e"); name != "" {
 		file, err := os.Open(name)
@@ -109,7 +122,11 @@ func generate(ctx context.Context, cmd *cli.Command, out io.Writer) error {
 		entropy = file
 	}
 	letters := cmd.String("pre")
-	k, err := search(ctx, kind, entropy, letters, cmd.Int("maxpre"))
+	if letters != "" && algorithm.IsPostQuantum() {
+		return usage.Errorf("-pre cannot be used with %s, because the first letters name the algorithm", algorithm)
+	}
+	create := func() (key, error) { return nkeys.CreatePairWithAlgAndRand(kind, algorithm, entropy) }
+	k, err := search(ctx, create, letters, cmd.Int("maxpre"))
 	if err != nil {
 		return err
 	}
@@ -122,6 +139,21 @@ func generate(ctx context.Context, cmd *cli.Command, out io.Writer) error {
 		return printPublic(out, k)
 	}
 	return nil
+}
+
+// algorithmOf returns the algorithm that -alg names for a type of key.
+func algorithmOf(kind nkeys.PrefixByte, name string) (nkeys.Alg, error) {
+	choices := []nkeys.Alg{nkeys.AlgEd25519, nkeys.AlgMLDSA44, nkeys.AlgMLDSA65, nkeys.AlgMLDSA87}
+	if kind == nkeys.PrefixByteCurve {
+		choices = []nkeys.Alg{nkeys.AlgX25519, nkeys.AlgXWingMLDSA44}
+	}
+	plain := strings.NewReplacer("-", "").Replace // nsc writes mldsa44
+	for _, choice := range choices {
+		if name == "" || strings.EqualFold(plain(name), plain(choice.String())) {
+			return choice, nil
+		}
+	}
+	return nkeys.AlgUnknown, usage.Errorf("unknown algorithm %q for this type of key, want one of %v", name, choices)
 }
 
 func printPublic(out io.Writer, k key) error {
@@ -140,16 +172,7 @@ func derive(out io.Writer, f files, seed string) error {
 		return err
 	}
 	defer wipe(text)
-	kind, _, err := nkeys.DecodeSeed(text)
-	if err != nil {
-		return fmt.Errorf("%s: %w", seed, err)
-	}
-	var k key
-	if kind == nkeys.PrefixByteCurve {
-		k, err = nkeys.FromCurveSeed(text)
-	} else {
-		k, err = nkeys.FromSeed(text)
-	}
+	k, err := nkeys.FromSeed(text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", seed, err)
 	}

@@ -3,15 +3,12 @@ package nkey
 import (
 	"context"
 	"fmt"
-	"io"
 	"strings"
-
-	"github.com/nats-io/nkeys"
 )
 
 // search generates keys until the public key has letters after its type prefix. Without letters it returns the first
 // key.
-func search(ctx context.Context, kind nkeys.PrefixByte, entropy io.Reader, letters string, attempts int) (key, error) {
+func search(ctx context.Context, create func() (key, error), letters string, attempts int) (key, error) {
 	letters = strings.ToUpper(letters)
 	if strings.Trim(letters, alphabet) != "" {
 		return nil, fmt.Errorf("a public key cannot contain %q: its characters are A to Z and 2 to 7", letters)
@@ -20,7 +17,7 @@ func search(ctx context.Context, kind nkeys.PrefixByte, entropy io.Reader, lette
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		k, err := create(kind, entropy)
+		k, err := create()
 		if err != nil {
 			return nil, fmt.Errorf("generating a key: %w", err)
 		}
@@ -37,10 +34,3 @@ func search(ctx context.Context, kind nkeys.PrefixByte, entropy io.Reader, lette
 
 // alphabet holds the characters of an encoded key.
 const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
-
-func create(kind nkeys.PrefixByte, entropy io.Reader) (key, error) {
-	if kind == nkeys.PrefixByteCurve {
-		return nkeys.CreateCurveKeysWithRand(entropy)
-	}
-	return nkeys.CreatePairWithRand(kind, entropy)
-}

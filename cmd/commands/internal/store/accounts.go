@@ -35,7 +35,7 @@ func (s *storeSet) mayHaveAccount(name string) bool {
 		return true
 	}
 	if configured.OperatorMode(o) {
-		return nkeys.IsValidPublicAccountKey(name)
+		return nkeys.IsValidAccountID(name)
 	}
 	if len(o.Auth) == 0 {
 		return false
@@ -56,7 +56,7 @@ func (s *storeSet) mayGetStreams(account string) bool {
 // notEnabled is the error for an account that cannot get streams.
 func (s *storeSet) notEnabled(account string) error {
 	err := fmt.Errorf("JetStream is not enabled for account %q", account)
-	if configured.OperatorMode(s.options) && !nkeys.IsValidPublicAccountKey(account) {
+	if configured.OperatorMode(s.options) && !nkeys.IsValidAccountID(account) {
 		return fmt.Errorf("%w: in operator mode, give the account's public key", err)
 	}
 	enabled := slices.Sorted(maps.Keys(configured.JetStreamAccounts(s.options)))
