@@ -100,10 +100,37 @@ func (eb *entryBuilder) splitPlain(e *matchEntry, subs []*Subscription) ([]*Subs
 
 // splitGroup is split for the members of a queue group. In an entry group, they are not chosen at random.
 func (eb *entryBuilder) splitGroup(e *matchEntry, subs []*Subscription) ([]*Subscription, *crowd) {
-	if len(subs) < eb.from.dispatcher.sweeper.crowds.minMembers() || leafshare.IsEntryGroup(subs[0].queue) {
+	if len(subs) < eb.from.dispatcher.sweeper.crowds.minMembers() {
 		return subs, nil
 	}
-	return eb.split(e, subs)
+	if e.crowdUse.isOutgrown || leafshare.IsEntryGroup(subs[0].queue) {
+		return subs, nil
+	}
+	rest, c := eb.split(e, subs)
+	if c != nil {
+		e.crowdUse.messagesLeft += len(c.members)
+	}
+	return rest, c
+}
+
+// crowdUse decides when the queue members of an entry get destinations of their own. To build one costs about what it
+// saves for one message. So that happens after as many messages as there are members, and costs at most twice what the
+// better choice would have.
+type crowdUse struct {
+	messagesLeft int  // 0 if no queue group of the entry has a crowd
+	isOutgrown   bool // the next build of the entry is without them
+}
+
+// countCrowdUse counts a message to the entry's queue groups.
+func (e *matchEntry) countCrowdUse() {
+	if e.crowdUse.messagesLeft == 0 {
+		return
+	}
+	e.crowdUse.messagesLeft--
+	if e.crowdUse.messagesLeft == 0 {
+		e.crowdUse.isOutgrown = true
+		e.policy = noPolicy
+	}
 }
 
 // split returns the subscriptions that need a destination in e, and the crowd of the others, or nil.

@@ -85,6 +85,21 @@ func TestLargeGroupFindsItsOnlyMemberThatMayReceive(t *testing.T) {
 	})
 }
 
+func TestBusySubjectGetsADestinationForEachMember(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		s := n.server("s")
+		members := crowdOf(s, "A", 300, "work.* q 1")
+		publisher := s.connect("A")
+		publisher.send(slices.Repeat([]string{"work.new job"}, 20)...)
+		expectEqual(t, "few staging areas", publisher.source().StagingAreas() <= 21, true)
+		publisher.send(slices.Repeat([]string{"work.new job"}, 300)...)
+		expectEqual(t, "staging areas", publisher.source().StagingAreas(), 300)
+		publisher.send(slices.Repeat([]string{"work.new job"}, 1000)...)
+		expectEqual(t, "matches", s.account("A").Interest().Stats().Matches, 2)
+		expectEqual(t, "messages", countReceived(members...), 1320)
+	})
+}
+
 func TestWildcardsOfOtherSubjectsCauseNoNewMatch(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, n *network) {
 		s := n.server("s")

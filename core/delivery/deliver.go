@@ -205,6 +205,7 @@ func (dl *deliverer) offerAll(e *matchEntry, m *Message) offerResult {
 			}
 		}
 	}
+	e.countCrowdUse()
 	dl.peers.sendFrames(e, m)
 	if len(m.queues) > 0 && e.routed(dl.from) {
 		result = result.merge(dl.rerouter.reroute(e, m, served))

@@ -93,6 +93,8 @@ type matchEntry struct {
 	awaited          *leaderqueue.Subject // stream, or else a remote stream, or nil
 	importingStreams []importingStream
 
+	crowdUse crowdUse
+
 	names []byte // backs the names and prefixes of destinations
 	size  int    // approximate bytes of memory
 

@@ -114,9 +114,11 @@ func (eb *entryBuilder) findDestinations(e *matchEntry, a *Account) {
 		}
 	}
 	e.markStandIn(e.plain, crowd)
+	e.crowdUse.messagesLeft = 0
 	for i := range found.Queues {
 		eb.addQueueGroup(e, found.Queues[i].Members)
 	}
+	e.crowdUse.isOutgrown = false
 	e.hasOwnMember = e.hasOwnMember && e.hasPeers
 	if e.hasPeers {
 		e.mergePeers()
