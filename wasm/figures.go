@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/scratch"
 	"github.com/trellismq/trellis/internal/base/standin"
 )
 
@@ -60,7 +61,7 @@ func count(i *instance, stack []uint64) {
 	var err error
 	name := i.memoryAt(stack[0], stack[1])
 	isNew := standin.Admit(i.calling)
-	if isNew && !i.hostState.shadow {
+	if isNew && !i.hostState.shadow && scratch.From(i.calling) == nil {
 		err = i.program.figures.add(name, stack[2])
 	}
 	isLeftOut := errors.Is(err, errFigureLimit)

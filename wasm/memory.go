@@ -65,7 +65,8 @@ func (m *linearMemory) Free() { m.buffer = nil }
 // snapshot is the state of an instance between calls. Copying it is much faster than opening a script again.
 type snapshot struct {
 	size     int    // of the memory
-	data     []byte // the memory after the stack
+	data     []byte // its lasting part
+	globals  [][2]uint64
 	isZero   []bool // for each block of data
 	at, room uint32 // of the request buffer
 }
@@ -76,7 +77,10 @@ const snapshotBlock = 4 << 10
 var zeroBlock [snapshotBlock]byte
 
 func (i *instance) snapshot() *snapshot {
-	s := &snapshot{size: len(i.linear.buffer), data: bytes.Clone(i.linear.afterStack()), at: i.at, room: i.room}
+	s := &snapshot{
+		size: int(i.memory.Size()), data: bytes.Clone(i.lastingMemory()), globals: i.globalValues(),
+		at: i.at, room: i.room,
+	}
 	for at := 0; at < len(s.data); at += snapshotBlock {
 		s.isZero = append(s.isZero, bytes.Equal(s.data[at:at+snapshotBlock], zeroBlock[:]))
 	}
@@ -89,13 +93,15 @@ func (s *snapshot) restore(p *program, hostState *hostState) (*instance, error) 
 	if err != nil {
 		return nil, err
 	}
-	_, grown := i.memory.Grow(uint32((s.size - len(i.linear.buffer)) / pageSize))
+	_, grown := i.memory.Grow(uint32((s.size - int(i.memory.Size())) / pageSize))
 	if !grown {
 		defer i.close()
 		return nil, cmp.Or(i.charge.refusal, fmt.Errorf("%d bytes exceed the script's memory limit", s.size))
 	}
+	i.setGlobals(s.globals)
+	memory := i.lastingMemory()
 	for at := 0; at < len(s.data); at += pageSize {
-		from, to := s.data[at:at+pageSize], i.linear.afterStack()[at:at+pageSize]
+		from, to := s.data[at:at+pageSize], memory[at:at+pageSize]
 		if !bytes.Equal(from, to) { // pages that are never written take no physical memory
 			copy(to, from)
 		}
@@ -108,6 +114,15 @@ func (s *snapshot) restore(p *program, hostState *hostState) (*instance, error) 
 const interpreterStack = 1 << 20
 
 func (m *linearMemory) afterStack() []byte { return m.buffer[min(interpreterStack, len(m.buffer)):] }
+
+// lastingMemory returns the part of the memory that may hold data between calls.
+func (i *instance) lastingMemory() []byte {
+	if i.program.script != nil {
+		return i.linear.afterStack()
+	}
+	all, _ := i.memory.Read(0, i.memory.Size())
+	return all
+}
 
 // reset returns an instance to the state of the snapshot. It reports false if the memory has grown, which cannot be
 // undone.

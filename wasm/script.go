@@ -144,7 +144,8 @@ func (t scriptTransformer) ForgetAccount(account string) { t.closeInstancesOf(ac
 
 // Transform implements transform.Transformer.
 func (t scriptTransformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
-	p := t.pool(batch.Account)
+	p, done := t.instancesFor(ctx, batch.Account)
+	defer done()
 	var failures messageErrors
 	var firstFailure time.Time
 	limit := t.firstLimit(batch)

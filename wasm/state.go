@@ -28,6 +28,14 @@ func stateSize(state map[string][]byte) (size int64) {
 	return size
 }
 
+// entrySize is 0 for an empty value, which is not kept.
+func entrySize(key, value []byte) int64 {
+	if len(value) == 0 {
+		return 0
+	}
+	return int64(len(key) + len(value) + entryOverhead)
+}
+
 // absent is the result for a missing key.
 const absent = uint64(0xffffffff)
 
@@ -39,7 +47,7 @@ func stateGet(i *instance, stack []uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	state, _ := s.stateOf(i.account)
-	value, ok := state[string(key)]
+	value, ok := i.overlay().get(state, key)
 	if !ok {
 		stack[0] = absent
 		return
@@ -61,13 +69,15 @@ func statePut(i *instance, stack []uint64) {
 	if !isOwn {
 		size += stateSize(state)
 	}
-	if old, had := state[string(key)]; had {
-		size -= int64(len(key) + len(old) + entryOverhead)
-	}
-	if len(value) > 0 {
-		size += int64(len(key) + len(value) + entryOverhead)
-	}
 	stack[0] = 0
+	if overlay := i.overlay(); overlay != nil {
+		fits := overlay.put(state, key, value, s.grants.state-size)
+		if fits {
+			stack[0] = 1
+		}
+		return
+	}
+	size += entrySize(key, value) - entrySize(key, state[string(key)])
 	if size > s.grants.state {
 		return
 	}

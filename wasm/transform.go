@@ -116,11 +116,14 @@ func (t *transformer) pool(account string) *pool {
 	defer t.making.Unlock()
 	p, ok := t.byAccount.Load(account)
 	if !ok {
-		p = t.newPoolOf(cmp.Or(t.sliced, t.program), t.plugin.limits.instances)
+		p = t.newPoolOf(t.statefulProgram(), t.plugin.limits.instances)
 		t.byAccount.Store(account, p)
 	}
 	return p.(*pool)
 }
+
+// statefulProgram returns the program of the instances that serve one account.
+func (t *transformer) statefulProgram() *program { return cmp.Or(t.sliced, t.program) }
 
 // EraseAccount drops the state and the instances of an account that has been purged.
 func (t *transformer) EraseAccount(account string) {
@@ -137,7 +140,8 @@ func (t *transformer) closeInstancesOf(account string) {
 
 // Transform implements transform.Transformer. Only a message that ends an instance is left unanswered.
 func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
-	usual := t.pool(batch.Account)
+	usual, done := t.instancesFor(ctx, batch.Account)
+	defer done()
 	p := usual
 	i, err := p.take(ctx)
 	if err != nil {

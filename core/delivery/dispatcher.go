@@ -60,7 +60,9 @@ type Dispatcher struct {
 	transforms        runner.Runner
 	configured        generations
 	traceHandler      atomic.Pointer[func(*msgtrace.Trace)]
-	gateways          atomic.Pointer[Gateways] // nil without gateways
+	changesHandler    atomic.Pointer[func(*msgtrace.Trace)] // for traces of changes, without a traceHandler
+	tracePermits      sync.Map                              // has a tracePermit as each key
+	gateways          atomic.Pointer[Gateways]              // nil without gateways
 	cacheBudget       cacheBudget
 	unpinned          unpinWaiters
 	streams           Streams
@@ -252,8 +254,16 @@ func (d *Dispatcher) SetTraceHandler(handle func(*msgtrace.Trace)) {
 	d.traceHandler.Store(&handle)
 }
 
+// SetChangesHandler sets the function that publishes traces of changes while there is no trace handler. Those come only
+// from other servers, and from clients with [Dispatcher.PermitTrace].
+func (d *Dispatcher) SetChangesHandler(handle func(*msgtrace.Trace)) { d.changesHandler.Store(&handle) }
+
 func (d *Dispatcher) publishTrace(t *msgtrace.Trace) {
-	if handle := d.traceHandler.Load(); handle != nil {
+	handle := d.traceHandler.Load()
+	if handle == nil && t.OnlyChanges() {
+		handle = d.changesHandler.Load()
+	}
+	if handle != nil {
 		(*handle)(t)
 	}
 }

@@ -76,7 +76,7 @@ func (po *peerOutput) sendOutputsToLeaf(d *destination, m *Message) {
 			routed = routed[1:]
 		}
 		if po.tracer.onlyTraces() {
-			next = next.onlyTracedTo(string(header.Get(m.Header(), msgtrace.DestHeader)))
+			next = next.onlyTracedTo(string(header.Get(m.Header(), msgtrace.DestHeader)), po.tracer.current)
 		}
 		po.stageForLeafOn(d, name, next)
 	})

@@ -62,7 +62,7 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 		stage = q.stageForMarkers(stage, n)
 	}
 	if s.tracer.onlyTraces() {
-		stage = stage.ForTraces(s.tracer.current.OnlyChanges())
+		stage = stage.ForTraces(s.tracer.tracing())
 	}
 	q.freeFinished()
 	q.fillBatch(stage, n)

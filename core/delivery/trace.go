@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/scratch"
 )
 
 // tracer records the way of a traced message.
@@ -15,6 +16,8 @@ type tracer struct {
 	output *output
 
 	current *msgtrace.Trace // of the message being delivered, or nil
+	space   *scratch.Space  // of current; nil until a transform needs it
+	trials  []ingestTrial   // of current
 }
 
 // mayTrace is a quick check whether m may be traced. startTrace decides.
@@ -23,11 +26,15 @@ func (tr *tracer) mayTrace(m *Message) bool {
 }
 
 func (tr *tracer) mayRequestTrace(block []byte) bool {
-	if tr.from.dispatcher.traceHandler.Load() == nil {
-		// This server reports nothing, but it must not deliver a message that another server only traces.
-		return tr.from.isPeer() && header.Get(block, msgtrace.HopHeader) != nil && msgtrace.MayRequest(block, false)
+	switch {
+	case tr.from.dispatcher.traceHandler.Load() != nil:
+		return msgtrace.MayRequest(block, tr.from.account.Trace() != nil)
+	case !msgtrace.MayRequest(block, false):
+		return false
+	case tr.from.isPeer(): // this server must not deliver a message that another one only traces
+		return header.Get(block, msgtrace.HopHeader) != nil
 	}
-	return msgtrace.MayRequest(block, tr.from.account.Trace() != nil)
+	return tr.isPermitted(msgtrace.ParseHeaders(block))
 }
 
 // withTrace calls deliver and, if m is traced, records its path and publishes the trace.
@@ -53,8 +60,14 @@ func (tr *tracer) record(t *msgtrace.Trace, deliver func()) {
 	deliver()
 	tr.output.endRun()
 	tr.current = nil
+	tr.space = nil
 	tr.output.writeAll() // the trace event follows the message
-	tr.from.dispatcher.publishTrace(t)
+	if len(tr.trials) == 0 {
+		tr.from.dispatcher.publishTrace(t)
+		return
+	}
+	go tr.from.dispatcher.publishAfterTrials(t, tr.trials)
+	tr.trials = nil
 }
 
 // TraceOversized publishes a trace for a message of size bytes that exceeds the payload limit, if block, the part of
@@ -100,7 +113,7 @@ func (p *Publisher) startTrace(m *Message, published []byte) (t *msgtrace.Trace,
 	case !subject.ValidPublish(dest):
 		s.from.sender.Errorf("Destination %q is not valid, won't be able to trace events", dest)
 		return nil, !h.TraceOnly()
-	case !s.publishCheck.mayTraceTo([]byte(dest)):
+	case !s.publishCheck.mayTraceTo([]byte(dest)) && !s.tracer.isPermitted(h):
 		s.from.sender.DeniedSubject(s.publishCheck.deniedOfTrace(m.Subject, dest))
 		return nil, false
 	default:

@@ -55,7 +55,7 @@ func (dl *deliverer) offerServiceTraced(d *destination, m *Message, allowed bool
 	if allowed {
 		if event := d.sub.target.service.Trace(d.sub.key, d.view(m, new(Message))); event != nil {
 			dl.tracer.current.Stream(event)
-			dl.tracer.traceIngest(d.sub.account.name, d.view(m, new(Message)).Subject)
+			dl.tracer.traceIngest(d.sub.account, d.view(m, new(Message)))
 		}
 	}
 	if dl.tracer.current.Only {
@@ -74,7 +74,7 @@ func (dl *deliverer) deliverTracedOutput(e *matchEntry, m *Message, published []
 		t.Mapped(e.subject)
 	}
 	if t.Only {
-		return dl.deliverTraceable(e, m.onlyTracedTo(t.Destination))
+		return dl.deliverTraceable(e, m.onlyTracedTo(t.Destination, t))
 	}
 	if msgtrace.Requested(m.Header()) {
 		return dl.deliverTraceable(e, m)
@@ -88,8 +88,11 @@ func (dl *deliverer) deliverTracedOutput(e *matchEntry, m *Message, published []
 
 // onlyTracedTo returns a transform's output with the headers of a message that is only traced. The transform may have
 // removed them, and other servers would then deliver the message.
-func (m *Message) onlyTracedTo(destination string) *Message {
+func (m *Message) onlyTracedTo(destination string, t *msgtrace.Trace) *Message {
 	addressed := m.withHeader(msgtrace.DestHeader, destination)
+	if t.OnlyChanges() {
+		addressed = addressed.withHeader(msgtrace.ChangesHeader, "true")
+	}
 	return new(addressed.withHeader(msgtrace.OnlyHeader, "true"))
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/netio"
+	"github.com/trellismq/trellis/internal/base/scratch"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -58,9 +59,13 @@ func (tr *tracer) traceTransform(stage *pipeline.Stage, event msgtrace.Transform
 	if stage.Name == "" { // it only watches the messages
 		return
 	}
+	tr.current.Transformed(ofStage(stage, event))
+}
+
+func ofStage(stage *pipeline.Stage, event msgtrace.Transform) msgtrace.Transform {
 	event.Name = stage.Name
 	event.Hook = stage.Hook.String()
-	tr.current.Transformed(event)
+	return event
 }
 
 // traceResult records the result of a publish transform, if a message is being traced.
@@ -68,28 +73,43 @@ func (tr *tracer) traceResult(stage *pipeline.Stage, input *Message, r *transfor
 	if tr.current == nil {
 		return
 	}
+	var in transform.Message
+	input.exportParts(allParts, &in)
+	tr.traceTransform(stage, resultEvent(stage, in, r))
+}
+
+// resultEvent describes the result of a publish or ingest transform.
+func resultEvent(stage *pipeline.Stage, input transform.Message, r *transform.Result) msgtrace.Transform {
 	var subject []byte
 	if r.Messages == 1 {
 		subject = r.Message(0, transform.Message{}).Subject
 	}
 	event := verdictEvent(r.Verdict, string(r.Reason()), subject)
 	event.Input = string(input.Subject)
-	event.Same = r.Verdict == transform.Replaced && returnsInput(r, input)
+	if r.Messages > 1 {
+		event.Parts = r.Messages
+	}
+	switch r.Verdict {
+	case transform.Replaced:
+		event.Same = returnsInput(r, input)
+	case transform.Unanswered:
+		event.Same = stage.Failure == transform.Unchanged
+	}
 	for _, p := range r.Publications() {
 		event.AddPublication(string(p.Subject))
 	}
-	tr.traceTransform(stage, event)
+	return event
 }
 
-// returnsInput reports whether a result has one message, with the subject and the payload of the input.
-func returnsInput(r *transform.Result, input *Message) bool {
-	if r.Messages != 1 {
-		return false
+// returnsInput reports whether one message of a result has the subject and the payload of the input.
+func returnsInput(r *transform.Result, input transform.Message) bool {
+	for n := range r.Messages {
+		out := r.Message(n, input)
+		if bytes.Equal(out.Subject, input.Subject) && bytes.Equal(out.Payload, input.Payload) {
+			return true
+		}
 	}
-	var in transform.Message
-	input.exportParts(allParts, &in)
-	out := r.Message(0, in)
-	return bytes.Equal(out.Subject, in.Subject) && bytes.Equal(out.Payload, in.Payload)
+	return false
 }
 
 // traceOutcome is traceResult for a cached result.
@@ -107,29 +127,24 @@ func (tr *tracer) traceOutcome(e *matchEntry, o *outcome) {
 	tr.traceTransform(e.stage, event)
 }
 
+// tracing says how transforms run for the current message, which is only traced.
+func (tr *tracer) tracing() pipeline.Tracing {
+	if tr.space == nil {
+		tr.space = new(scratch.Space)
+	}
+	return pipeline.Tracing{Space: tr.space, OnlyChanges: tr.current.OnlyChanges()}
+}
+
 // traceRun makes a run of egress transforms record their verdicts. Those of other accounts stay hidden.
 func (tr *tracer) traceRun(run *pipeline.Run, chain *pipeline.Chain) {
 	if tr.onlyTraces() {
-		run.OnlyTrace(tr.current.OnlyChanges())
+		run.OnlyTrace(tr.tracing())
 	}
 	if tr.current != nil && tr.current.Account == chain.Account {
-		run.Trace(func(stage *pipeline.Stage, r transform.Result) {
+		run.Trace(func(stage *pipeline.Stage, _ transform.Message, r transform.Result) {
 			event := verdictEvent(r.Verdict, string(r.Reason()), nil)
 			event.Publications = len(r.Publications())
 			tr.traceTransform(stage, event)
 		})
-	}
-}
-
-// traceIngest names the ingest transforms that select a message. They run later, on the stream's goroutine.
-func (tr *tracer) traceIngest(account string, subject []byte) {
-	if !tr.batch.stagesActive() || tr.current.Account != account {
-		return
-	}
-	stages := tr.batch.pipeline.At(transform.OnIngest)
-	for i := range stages {
-		if stages[i].Concerns(account, "", subject) {
-			tr.traceTransform(&stages[i], msgtrace.Transform{Verdict: "pending", Same: stages[i].KeepsMessages()})
-		}
 	}
 }

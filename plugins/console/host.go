@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -98,6 +99,11 @@ func (h *consoleHost) Budget(account string) *budget.Account { return h.Budgets(
 
 // HasSystemAccount implements [backend.Host].
 func (h *consoleHost) HasSystemAccount() bool { return h.Broker().SystemAccount() != "" }
+
+// PermitTrace implements [backend.Host].
+func (h *consoleHost) PermitTrace(clientID uint64, destination string) (revoke func()) {
+	return contract.Of(h.Broker()).PermitTrace(clientID, destination)
+}
 
 // HasSystemLeafNodes implements [backend.Host].
 func (h *consoleHost) HasSystemLeafNodes() bool {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/base/scratch"
 	"github.com/trellismq/trellis/sdk/host"
 )
 
@@ -31,31 +32,59 @@ type transformHost struct {
 	inFlight map[string]*inFlight // by account
 }
 
-// inFlight is the batches of one account that a plugin is transforming.
+// inFlight is the batches of one account that a plugin is transforming, or that wait for their turn.
 type inFlight struct {
 	ctx     context.Context // of the first, which may have ended
 	batches int
+	// turn is held exclusively by a traced batch of a transform with counters. The plugin's calls do not say which
+	// batch they belong to, and those of a trace must not count.
+	turn  sync.RWMutex
+	space *scratch.Space // of the batch that holds turn exclusively; otherwise nil
 }
 
 func newTransformHost(h host.Host) *transformHost {
 	return &transformHost{Host: h, inFlight: make(map[string]*inFlight)}
 }
 
+// countingHost is a host that knows whether it grants counters.
+type countingHost interface{ GrantsCounters() bool }
+
 // begin admits calls in an account, until end.
 func (h *transformHost) begin(ctx context.Context, name string) {
+	batches := h.join(ctx, name)
+	space := scratch.From(ctx)
+	if services, ok := h.Host.(countingHost); space == nil || !ok || !services.GrantsCounters() {
+		batches.turn.RLock()
+		return
+	}
+	batches.turn.Lock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	batches.space = space
+}
+
+func (h *transformHost) join(ctx context.Context, name string) *inFlight {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.inFlight[name] == nil {
 		h.inFlight[name] = &inFlight{ctx: ctx}
 	}
 	h.inFlight[name].batches++
+	return h.inFlight[name]
 }
 
 func (h *transformHost) end(name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.inFlight[name].batches--
-	if h.inFlight[name].batches == 0 {
+	batches := h.inFlight[name]
+	if batches.space == nil {
+		batches.turn.RUnlock()
+	} else {
+		batches.space = nil
+		batches.turn.Unlock()
+	}
+	batches.batches--
+	if batches.batches == 0 {
 		delete(h.inFlight, name)
 	}
 }
@@ -68,7 +97,7 @@ func (h *transformHost) batchContext(name string) (context.Context, error) {
 	if batches == nil {
 		return nil, fmt.Errorf("%w: the plugin has no grant, or no batch of account %.100q", host.ErrNotGranted, name)
 	}
-	return context.WithoutCancel(batches.ctx), nil
+	return scratch.With(context.WithoutCancel(batches.ctx), batches.space), nil
 }
 
 // Ask implements host.Speaker.

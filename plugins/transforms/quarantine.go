@@ -54,7 +54,7 @@ type provenance struct {
 // quarantine keeps a message that made the transformer fail. The log line identifies it by its digest, and omits its
 // header and payload.
 func (s *stage) quarantine(b *transform.Batch, m *transform.Message, why error) {
-	if s.onlyTraces {
+	if s.onlyTraces() {
 		return
 	}
 	kept := s.keep(b, m, why)

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/base/reserved"
+	"github.com/trellismq/trellis/internal/base/scratch"
 	"github.com/trellismq/trellis/plugins/host/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
@@ -33,7 +34,8 @@ type stage struct {
 	accounts   accountRules
 	timeout    time.Duration // limit for one call of the driver; see evaluateInPortions
 	markers    bool          // it gets only markers; see ForMarkers
-	onlyTraces bool          // its messages are not delivered; see ForTraces
+	// traceSpace is nil unless its messages are only traced; see ForTraces.
+	traceSpace *scratch.Space
 	// forConsumer is set if it runs for the consumers that name it.
 	forConsumer bool
 	renames     pipeline.Renames
@@ -147,10 +149,11 @@ func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *t
 		return transform.ErrUnavailable
 	}
 	defer s.Release()
-	err := s.evaluateMetered(ctx, batch, answer)
-	if !s.onlyTraces {
-		s.recordResults(batch, answer)
+	if s.onlyTraces() {
+		return s.evaluateMetered(scratch.With(ctx, s.traceSpace), batch, answer)
 	}
+	err := s.evaluateMetered(ctx, batch, answer)
+	s.recordResults(batch, answer)
 	return err
 }
 

@@ -2,12 +2,16 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
+	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/configured"
+	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/system"
 )
@@ -44,6 +48,7 @@ func systemComponent(n *Node) module.Component {
 
 func (s *systemService) start(context.Context, *config.Options) error {
 	if s.accounts.System() == nil {
+		s.reportTracesOfChanges()
 		return nil
 	}
 	options := system.Options{
@@ -59,6 +64,34 @@ func (s *systemService) start(context.Context, *config.Options) error {
 	service, err := system.Start(options)
 	s.system.Store(service)
 	return err
+}
+
+// reportTracesOfChanges publishes the traces that a console needs to send a dead letter again. A server without a
+// system account reports no others.
+func (s *systemService) reportTracesOfChanges() {
+	sender := sync.OnceValues(func() (*broker.Service, error) { // most servers never need it
+		service, err := s.broker.NewService(broker.ServiceOptions{Name: "traces", Handle: func(*broker.Message) {}})
+		if err == nil {
+			contract.ServiceOf(service).SendForOthers()
+		}
+		return service, err
+	})
+	publish := func(t *msgtrace.Trace) error {
+		service, err := sender()
+		if err != nil {
+			return err
+		}
+		event, err := json.Marshal(t)
+		if err != nil {
+			return err
+		}
+		return service.Publish(t.Account, t.Destination, "", nil, event)
+	}
+	contract.Of(s.broker).SetChangesHandler(func(t *msgtrace.Trace) {
+		if err := publish(t); err != nil {
+			s.log.Debugf("Cannot publish a trace on %q: %v", t.Destination, err)
+		}
+	})
 }
 
 // identity returns the same pointer until the options or the cluster name change, as system.Options requires.

@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/clock/timing"
 	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/core/delivery/drops"
+	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/netio/outbox"
 	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/core/sublist"
@@ -110,3 +111,11 @@ func (a *Account) FlushHubs(ctx context.Context) { a.routing().FlushHubs(ctx) }
 func (a *Account) Withdraw(s *broker.Service, subjects []string) (restore func()) {
 	return a.routing().Withdraw(ServiceOf(s).target, subjects)
 }
+
+// PermitTrace is [delivery.Dispatcher.PermitTrace].
+func (c Core) PermitTrace(connection uint64, destination string) (revoke func()) {
+	return c.dispatcher.PermitTrace(connection, destination)
+}
+
+// SetChangesHandler is [delivery.Dispatcher.SetChangesHandler].
+func (c Core) SetChangesHandler(handle func(*msgtrace.Trace)) { c.dispatcher.SetChangesHandler(handle) }

@@ -14,8 +14,9 @@ const (
 	OriginHeader = "Nats-Trace-Origin-Account"
 	HopHeader    = "Nats-Trace-Hop"
 	OnlyHeader   = "Nats-Trace-Only"
-	// ChangesHeader makes a message that is only traced skip the transforms that keep subject and payload, whose state
-	// it would change. Since those may be guards, the trace then shows no subscriber.
+	// ChangesHeader asks whether transforms would change a message that is only traced. Such a trace of changes also
+	// runs the ingest transforms. It skips the transforms that keep subject and payload, if their calls have effects.
+	// Since those may be guards, it shows no subscriber.
 	ChangesHeader = "Nats-Trace-Changes"
 	acceptHeader  = "Accept-Encoding"
 )
@@ -65,6 +66,9 @@ func (h Headers) TraceOnly() bool {
 	}
 	return false
 }
+
+// OnlyChanges reports whether the message is only traced, and has [ChangesHeader].
+func (h Headers) OnlyChanges() bool { return h.TraceOnly() && h.Get(ChangesHeader) != "" }
 
 // External reports whether a traceparent header has its sampled flag set.
 func (h Headers) External() bool {

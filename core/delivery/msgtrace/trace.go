@@ -28,7 +28,10 @@ func New(account string, h Headers, size int, now func() time.Time) *Trace {
 }
 
 // OnlyChanges reports whether the message is only traced, and has [ChangesHeader].
-func (t *Trace) OnlyChanges() bool { return t.Only && t.request.Header.Get(ChangesHeader) != "" }
+func (t *Trace) OnlyChanges() bool { return t.Only && t.request.Header.OnlyChanges() }
+
+// Len returns the number of events.
+func (t *Trace) Len() int { return len(t.events) }
 
 // MarshalJSON implements [json.Marshaler].
 func (t *Trace) MarshalJSON() ([]byte, error) {

@@ -22,10 +22,13 @@ type Transform struct {
 	Verdict string `json:"verdict"`
 	Subject string `json:"sub,omitempty"`   // the new subject, if it is shown
 	Reason  string `json:"error,omitempty"` // of a rejection or a failure
-	// Input is the subject that a publish transform has got.
+	// Input is the subject that a publish or ingest transform has got.
 	Input string `json:"subj,omitempty"`
-	// Same is set if a replaced message has the subject and payload of the input, or a pending transform keeps both.
+	// Same is set if the message goes on with its subject and payload, although it is replaced or the transform has
+	// failed. For a pending transform, it is set if that always keeps both.
 	Same bool `json:"same,omitempty"`
+	// Parts is the number of messages that a split has made. Same then applies to one of them.
+	Parts int `json:"parts,omitempty"`
 	// Publications is the number of messages that the transform publishes, and PublishedOn has the subjects of the first
 	// ones, if they are shown.
 	Publications int      `json:"publications,omitempty"`
@@ -45,17 +48,20 @@ func (tr *Transform) AddPublication(subject string) {
 
 // Transformed records a transform. Readers of traces refuse an event of an unknown type, so this is an egress to a
 // part of the server, whose name says what happened.
-func (t *Trace) Transformed(tr Transform) {
+func (t *Trace) Transformed(tr Transform) { t.InsertTransformed(t.Len(), tr) }
+
+// InsertTransformed is Transformed for an event that belongs before the one with an index.
+func (t *Trace) InsertTransformed(index int, tr Transform) {
 	tr.Reason = printable.Line(tr.Reason[:min(len(tr.Reason), maxReason)])
 	name := "transform " + tr.Name + " on " + tr.Hook + ": " + tr.Verdict
 	if tr.Publications > 0 {
 		name += ", publishes " + strconv.Itoa(tr.Publications)
 	}
-	t.events = append(t.events, struct {
+	t.events = slices.Insert(t.events, index, any(struct {
 		step
 		Endpoint
 		Transform
-	}{t.step("eg"), Endpoint{Kind: systemKind, Name: name}, tr})
+	}{t.step("eg"), Endpoint{Kind: systemKind, Name: name}, tr}))
 }
 
 // HasMapping reports whether a subject mapping is recorded.

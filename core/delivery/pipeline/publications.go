@@ -161,7 +161,7 @@ func (r *Run) publish(s *Stage, items []int, answer *transform.Answer) {
 		}
 		in.maxOutputs -= len(p.Messages)
 		p.Attempts = in.attempts
-		if len(p.Messages) > 0 && r.purpose == delivering {
+		if len(p.Messages) > 0 && !r.onlyTraces() {
 			awaitRoom = s.Publish(&p)
 		}
 	}

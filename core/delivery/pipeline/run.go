@@ -38,10 +38,10 @@ type Scheduler interface {
 type Run struct {
 	chain *Chain
 	owner Owner
-	trace func(*Stage, transform.Result) // nil unless a message is traced
+	trace Recorder // nil unless a message is traced
 	// scheduler is nil unless the run shares its processor with other connections.
 	scheduler Scheduler
-	purpose   purpose
+	tracing   Tracing
 
 	publisher *transform.Identity // of the messages that are added next
 
@@ -98,7 +98,7 @@ func NewRun(c *Chain, owner Owner) *Run {
 }
 
 // Trace makes the run pass every result to record.
-func (r *Run) Trace(record func(*Stage, transform.Result)) { r.trace = record }
+func (r *Run) Trace(record Recorder) { r.trace = record }
 
 // SetScheduler makes the run's calls yield to other work.
 func (r *Run) SetScheduler(s Scheduler) { r.scheduler = s }
@@ -266,8 +266,8 @@ func (r *Run) callStage(ctx context.Context, stage *Stage, items []int) (answer 
 	if r.isMarker(items[0]) {
 		s = s.ForMarkers()
 	}
-	if r.purpose != delivering {
-		s = s.ForTraces(r.purpose == tracingChanges)
+	if r.onlyTraces() {
+		s = s.ForTraces(r.tracing)
 	}
 	if r.usedCalls == len(r.calls) {
 		r.calls = append(r.calls, new(call))
@@ -357,7 +357,7 @@ func (r *Run) subjectResult(ctx context.Context, stage int, subject []byte, a *t
 // apply appends to next what a result makes of an item.
 func (r *Run) apply(s *Stage, item *Item, result transform.Result) {
 	if r.trace != nil {
-		r.trace(s, result)
+		r.trace(s, item.Message, result)
 	}
 	switch result.Verdict {
 	case transform.Unchanged:

@@ -24,6 +24,7 @@ type Host interface {
 type Account struct {
 	Name         string
 	blockedBytes atomic.Int64 // of messages in blocking calls
+	trials       atomic.Int32 // see ReserveTrial
 }
 
 // Runner holds the transforms of one server. After Init it is safe for concurrent use.

@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/reserved"
+	"github.com/trellismq/trellis/internal/base/scratch"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -165,6 +166,9 @@ func (s *Services) GrantsEffects() bool {
 	return s.grants.Counters || len(s.grants.Ask) > 0 || len(s.grants.Publish) > 0
 }
 
+// GrantsCounters reports whether Increment is granted.
+func (s *Services) GrantsCounters() bool { return s.grants.Counters }
+
 // Lookup implements [host.Services].
 func (s *Services) Lookup(ctx context.Context, bucket, key string) (value []byte, found bool, err error) {
 	set := s.buckets[bucket]
@@ -194,6 +198,10 @@ func (s *Services) Increment(ctx context.Context, key string, delta int64, ttl t
 	account, err := accountOf(ctx)
 	if err != nil {
 		return 0, err
+	}
+	if space := scratch.From(ctx); space != nil {
+		traced := scratch.Of[tracedCounters](space, s.counters, account)
+		return traced.increment(s.counters, account, key, delta, ttl, s.manager.now())
 	}
 	return s.counters.increment(account, s.payer, key, delta, ttl, s.manager.now())
 }

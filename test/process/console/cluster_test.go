@@ -21,10 +21,12 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-func startCluster(t *testing.T) (sites []*site) {
+func startCluster(t *testing.T) []*site { return startClusterWith(t, "") }
+
+func startClusterWith(t *testing.T, config string) (sites []*site) {
 	routes := []string{freeport.Addr(t), freeport.Addr(t), freeport.Addr(t)}
 	for i, route := range routes {
-		sites = append(sites, start(t, accounts("")+loginOn+fmt.Sprintf(`
+		sites = append(sites, start(t, accounts("")+loginOn+config+fmt.Sprintf(`
 			server_name: n%d
 			server_tags: [n%[1]d]
 			deployments { accounts: [SHOP], rollback_window: "0s" }

@@ -5,11 +5,14 @@ package console
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
 )
@@ -28,7 +31,8 @@ func TestDeadLetterIsSentAgainOnlyIfItArrivesUnchanged(t *testing.T) {
 		"a limit with one token": {`transforms: [{name: t, driver: ratelimit, on: publish, subjects: "s.>"
 			config {rate: 1, burst: 1, per: user}}]`, plain, ""},
 		"a change on publish": {rule("publish", twice), plain, "would change the message a second time"},
-		"a change on ingest":  {rule("ingest", twice), plain, "may change the message a second time"},
+		"a change on ingest":  {rule("ingest", twice), plain, "would change the message a second time"},
+		"a mask on ingest":    {rule("ingest", `{payload: '"****"'}`), plain, ""},
 		"a subject transform": {
 			"", plain + `, "subject_transform": {"src": "s.*", "dest": "stored.{{wildcard(1)}}"}`, "does not reach",
 		},
@@ -67,6 +71,125 @@ func TestDeadLetterIsSentAgainOnlyIfItArrivesUnchanged(t *testing.T) {
 			equal(t, "marked", all[letter](b, "dead-letters?stream=S&consumer=c")[0].SentAgain != "", want == 1)
 		})
 	}
+}
+
+// script returns the configuration of a script on "s.>".
+func script(t *testing.T, hooks, source string) string {
+	path := filepath.Join(t.TempDir(), "t.js")
+	must(t, os.WriteFile(path, []byte(source), 0o600))
+	return fmt.Sprintf(`
+		transforms: [{name: t, script: %q, on: [%s], subjects: "s.>", emit: "s.>"
+			grants {counters: true, state: 1MB}}]
+		`, path, hooks)
+}
+
+// makeDeadLetter stores a message in the stream S, and ends its delivery. It returns the action that sends it again.
+func makeDeadLetter(t *testing.T, nc *nats.Conn, placement string) (resend object) {
+	t.Helper()
+	insist(t, nc, "$JS.API.STREAM.CREATE.S", `{"name": "S", "subjects": ["s.*"]`+placement+"}")
+	addStream(t, nc, "DEAD", `"subjects": ["dead"]`)
+	request(t, nc, "s.a", "5")
+	addConsumer(t, nc, "S", "c", `"metadata": {"trellis.dead_letter": "dead"}`)
+	pull(t, nc, "S.c", "+TERM")
+	insist(t, nc, "$JS.API.STREAM.MSG.GET.DEAD", `{"seq": 1}`)
+	return object{"stream": "DEAD", "seq": 1, "subject": "s.a", "despite_mask": true}
+}
+
+// sightings has expressions that count a script's calls in each kind of state.
+var sightings = map[string]string{
+	"variable": `++seen`,
+	"counter":  `ctx.increment("seen", 1)`,
+	"state":    `(ctx.state.set("seen", (ctx.state.get("seen")?.json() ?? 0) + 1), ctx.state.get("seen").json())`,
+}
+
+// changingAfter returns a script that changes the messages after the first n.
+func changingAfter(n int, sighting string) string {
+	return fmt.Sprintf(`let seen = 0; export default (m, ctx) => ({text: %s > %d ? "changed" : m.text()})`, sighting, n)
+}
+
+func TestResendForeseesTheStateOfAScriptAndLeavesItToTheMessage(t *testing.T) {
+	t.Parallel()
+	for kind, sighting := range sightings {
+		for hooks, calls := range map[string]int{"publish": 1, "ingest": 1, "publish, ingest": 2} {
+			t.Run(kind+" on "+hooks, func(t *testing.T) {
+				t.Parallel()
+				// The script passes two messages, and changes the third in its last call.
+				s := start(t, accounts("")+loginOn+script(t, hooks, changingAfter(3*calls-1, sighting)))
+				b, nc := s.login("app"), s.client("app")
+				resend := makeDeadLetter(t, nc, "")
+				b.act("trace", object{"subject": "s.a"}).ok()
+				b.act("resend", resend).ok("message 2 of stream S")
+				equal(t, "payload", string(all[message](b, "messages?stream=S")[0].Payload), "5")
+
+				pull(t, nc, "S.c", "+TERM")
+				b.eventually("stream?stream=DEAD", `"messages":2`)
+				resend["seq"] = 2
+				b.act("resend", resend).is(http.StatusConflict, "would change the message a second time")
+			})
+		}
+	}
+}
+
+func TestResendTriesIngestWhereTheStreamIs(t *testing.T) {
+	t.Parallel()
+	const source = `export default (m, ctx) => ctx.increment("seen", 1) > 2 ? {text: "changed"} : {headers: {A: "b"}}`
+	resendTwice := func(t *testing.T, b *browser, nc *nats.Conn, placement string) {
+		resend := makeDeadLetter(t, nc, placement)
+		b.eventually("stream?stream=DEAD", `"messages":1`)
+		b.act("resend", resend).ok("message 2 of stream S")
+		pull(t, nc, "S.c", "+TERM")
+		b.eventually("stream?stream=DEAD", `"messages":2`)
+		resend["seq"] = 2
+		b.act("resend", resend).is(http.StatusConflict, "would change the message a second time")
+	}
+	t.Run("in a cluster with two tenants", func(t *testing.T) {
+		t.Parallel()
+		sites := startClusterWith(t, script(t, "ingest", source))
+		for _, user := range []string{"app", "other"} {
+			insist(t, sites[0].client(user), "$JS.API.INFO", "")
+			resendTwice(t, sites[0].login(user), sites[1].client(user), `, "placement": {"tags": ["n3"]}`)
+		}
+	})
+	t.Run("on a hub without a system account", func(t *testing.T) {
+		t.Parallel()
+		const users = "no_sys_acc: true, authorization { timeout: 30, users: [{user: app, password: pw}] }\n"
+		listen := freeport.Addr(t)
+		hub := start(t, users+script(t, "ingest", source)+
+			fmt.Sprintf("jetstream { store_dir: store, domain: hub }, leafnodes { listen: %q }", listen))
+		edge := start(t, users+loginOn+script(t, "publish", `export default () => ({headers: {}})`)+
+			fmt.Sprintf(`leafnodes { remotes: [{url: "nats://app:pw@%s"}] }`, listen))
+		resendTwice(t, edge.loginTo("app", "hub"), hub.client("app"), "")
+	})
+}
+
+func TestDeadLetterIsSentAgainWithANewAuditNote(t *testing.T) {
+	t.Parallel()
+	for _, hook := range []string{"publish", "ingest"} {
+		t.Run(hook, func(t *testing.T) {
+			t.Parallel()
+			s := start(t, accounts("")+loginOn+script(t, hook, `export default (m) => {
+				const headers = Object.fromEntries(Object.keys({ ...m.headers }).map((name) => [name, ""]));
+				return [m, { subject: "s.note", headers, text: "note" }];
+			}`))
+			b := s.login("app")
+			resend := makeDeadLetter(t, s.client("app"), "")
+			b.act("resend", resend).ok("of stream S")
+			b.act("resend", resend).ok("Not stored again")
+			b.get("stream?stream=S").ok(`"messages":4`)
+		})
+	}
+}
+
+func TestResendNeedsNoPermissionToTrace(t *testing.T) {
+	t.Parallel()
+	s := start(t, loginOn+script(t, "ingest", `export default (m) => m`)+accounts(`
+		{user: oncall, password: pw, permissions: {publish: ["$JS.API.>", "s.>"]}}
+		{user: reader, password: pw, permissions: {publish: ["$JS.API.>"]}}`))
+	resend := makeDeadLetter(t, s.client("app"), "")
+	s.login("reader").act("resend", resend).is(http.StatusForbidden, "s.a")
+	b := s.login("oncall")
+	b.act("resend", resend).ok("message 2 of stream S")
+	b.act("trace", object{"subject": "s.a"}).is(http.StatusForbidden, "_INBOX.")
 }
 
 func TestOnlyThoseWhoMaySeeAMessageSeeItsRejection(t *testing.T) {

@@ -48,6 +48,7 @@ var notSimulated = map[string]string{
 	"source plugins/host/streamlist/subscriber.go":            needsMember,
 	"source plugins/accounts/claims.go":                       needsOperator,
 	"source plugins/console/host.go":                          needsBrowser,
+	"source server/node/system.go":                            "it only reports the traces of a console",
 	"source plugins/declare/purge.go":                         needsOperator,
 	"source plugins/transforms/purge.go":                      needsWASM,
 	"source plugins/jetstream/internal/schedule/foreign.go":   "no transform renames a scheduled message",

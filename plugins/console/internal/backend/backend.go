@@ -20,6 +20,9 @@ type Host interface {
 	Identify(clientID uint64) (Identity, bool)
 	// HasSystemAccount reports whether the server has a system account, without which it cannot trace messages.
 	HasSystemAccount() bool
+	// PermitTrace lets a connection trace changes to a destination until revoke is called, also if its user may not
+	// publish there, or the server has no system account.
+	PermitTrace(clientID uint64, destination string) (revoke func())
 	// HasSystemLeafNodes reports whether a leaf node connection carries the system account.
 	HasSystemLeafNodes() bool
 	// Budget returns the budget of an account.

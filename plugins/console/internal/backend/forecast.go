@@ -2,15 +2,13 @@ package backend
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/nats-io/nats.go"
-
-	"github.com/trellismq/trellis/core/delivery/msgtrace"
 )
 
 // traceStep has the members of a trace's step that a forecast needs.
@@ -24,17 +22,20 @@ type traceStep struct {
 	On        string `json:"on"`
 	Verdict   string `json:"verdict"`
 	Same      bool   `json:"same"`
+	Input     string `json:"subj"`
+	Parts     int    `json:"parts"`
 }
 
 // forecast traces a message, and returns the step of a stream if the message would arrive there with its subject and
 // payload. A dead letter has passed the transforms once, and no publish can skip them.
 func forecast(r *request, m *nats.Msg, stream string) (arrival traceStep, _ error) {
-	if err := checkTraceable(r, m); err != nil {
+	if err := checkTraceable(m); err != nil {
 		return arrival, err
 	}
-	traced := &nats.Msg{Subject: m.Subject, Header: maps.Clone(m.Header), Data: m.Data}
-	traced.Header.Set(msgtrace.ChangesHeader, "true")
-	document, _, err := runTrace(r, traced, func(d *traceDocument) bool { return d.wayTo(stream) != nil })
+	send := func(ctx context.Context, more func([]byte) bool) error {
+		return r.conn.TraceChanges(ctx, m, r.host.PermitTrace, more)
+	}
+	document, _, err := runTrace(r, send, func(d *traceDocument) bool { return d.wayTo(stream) != nil })
 	if err != nil {
 		return arrival, err
 	}
@@ -43,13 +44,19 @@ func forecast(r *request, m *nats.Msg, stream string) (arrival traceStep, _ erro
 		way = document.stepsAt("")
 	}
 	var branch string // the stream that the ingest steps belong to
+	isSplit := false
 	for _, step := range way {
 		if step.Type == "js" {
 			branch = step.Stream
 		}
-		if step.Type == "js" && branch == stream {
+		if step.Type == "js" && branch == stream && arrival.Subject != m.Subject {
 			arrival = step
 		}
+		isOfOtherPart := isSplit && step.Transform != "" && step.Input != "" && step.Input != m.Subject
+		if isOfOtherPart { // such as an audit note
+			continue
+		}
+		isSplit = isSplit || step.Parts > 1
 		if step.Type == "in" || step.On == "publish" || step.On == "ingest" && branch == stream {
 			err = cmp.Or(err, step.checkUnchanged())
 		}
@@ -102,8 +109,8 @@ func (s *traceStep) checkUnchanged() error {
 	case s.Verdict == "replaced":
 		return failure(http.StatusConflict, "the transform %q would change the message a second time", s.Transform)
 	case s.Verdict == "pending":
-		return failure(http.StatusConflict, "the transform %q on ingest may change the message a second time",
-			s.Transform)
+		return failure(http.StatusConflict, "the transform %q on ingest may change the message a second time. The "+
+			"stream's server has not tried it, because it is busy or has an older release", s.Transform)
 	}
 	return failure(http.StatusConflict, "the transform %q has %s the message in a trial: %s",
 		s.Transform, strings.Replace(s.Verdict, "failed", "failed on", 1), cmp.Or(s.Error, "it gives no reason"))

@@ -39,21 +39,31 @@ func trace(r *request, a *actionRequest) (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
-	if err := checkTraceable(r, m); err != nil {
+	if !r.host.HasSystemAccount() {
+		return outcome{}, failure(http.StatusConflict, "this server has no system account, so it would deliver the "+
+			"message in place of tracing it; remove no_sys_acc from its configuration")
+	}
+	if err := checkTraceable(m); err != nil {
 		return outcome{}, err
 	}
-	document, expected, err := runTrace(r, m, func(*traceDocument) bool { return false })
+	send := func(ctx context.Context, more func([]byte) bool) error { return r.conn.Trace(ctx, m, more) }
+	document, expected, err := runTrace(r, send, func(*traceDocument) bool { return false })
 	result := fmt.Sprintf("Servers that have reported: %d of %d.", len(document.Events), expected)
 	return outcome{Result: result, Trace: document}, err
 }
 
+// traceSender starts a trace, and passes each event to more, until that returns false or ctx ends.
+type traceSender func(ctx context.Context, more func(event []byte) bool) error
+
 // runTrace also returns how many servers should have reported. It ends early once the events suffice.
-func runTrace(r *request, m *nats.Msg, suffice func(*traceDocument) bool) (_ *traceDocument, expected int, err error) {
+func runTrace(
+	r *request, send traceSender, suffice func(*traceDocument) bool,
+) (_ *traceDocument, expected int, err error) {
 	ctx, cancel := context.WithCancel(r)
 	defer cancel()
 	var document traceDocument
 	expected = 1
-	err = r.conn.Trace(ctx, m, func(data []byte) bool {
+	err = send(ctx, func(data []byte) bool {
 		event, ok := parseTraceEvent(data)
 		if !ok { // another client has published on the inbox
 			return true
@@ -99,11 +109,7 @@ func parseTraceEvent(data []byte) (traceEvent, bool) {
 }
 
 // checkTraceable refuses a message that a trace would deliver, or whose events could not be read.
-func checkTraceable(r *request, m *nats.Msg) error {
-	if !r.host.HasSystemAccount() {
-		return failure(http.StatusConflict, "this server has no system account, so it would deliver the message "+
-			"in place of tracing it; remove no_sys_acc from its configuration")
-	}
+func checkTraceable(m *nats.Msg) error {
 	if isServiceSubject(m.Subject) {
 		return invalid("%.100q belongs to the server itself, which would carry the request out", m.Subject)
 	}

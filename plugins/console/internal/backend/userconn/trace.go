@@ -6,6 +6,8 @@ import (
 	"maps"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/core/delivery/msgtrace"
 )
 
 // Trace asks the servers to trace a message without delivering it. It passes each event to more, until that returns
@@ -13,10 +15,7 @@ import (
 func (c *Conn) Trace(ctx context.Context, m *nats.Msg, more func(event []byte) bool) error {
 	destination, events := c.expect(maxResponses)
 	defer c.forget(destination)
-	traced := &nats.Msg{Subject: m.Subject, Data: m.Data, Header: nats.Header{
-		"Nats-Trace-Dest": {destination}, "Nats-Trace-Only": {"true"},
-	}}
-	maps.Copy(traced.Header, m.Header)
+	traced := onlyTraced(m, destination)
 	watched, stop := c.watch(ctx, publishTo(destination))
 	defer stop()
 	err := c.await(watched, traced, events, func(event *nats.Msg) bool { return more(event.Data) })
@@ -30,6 +29,43 @@ func (c *Conn) Trace(ctx context.Context, m *nats.Msg, more func(event []byte) b
 		return &Refusal{"to trace a message, the user must also be allowed to publish to " + c.inboxPrefix() + ".>"}
 	}
 	return err
+}
+
+// Permit lets a connection trace changes to a destination until revoke is called.
+type Permit func(clientID uint64, destination string) (revoke func())
+
+// TraceChanges is Trace for the question whether transforms would change the message. The user needs only the
+// permission to publish it. See [msgtrace.ChangesHeader].
+func (c *Conn) TraceChanges(ctx context.Context, m *nats.Msg, permit Permit, more func(event []byte) bool) error {
+	clientID, err := c.nc.GetClientID()
+	if err != nil {
+		return err
+	}
+	destination, events := c.expect(maxResponses)
+	defer c.forget(destination)
+	revoke := permit(clientID, destination)
+	defer func() {
+		// The permit must last until the server has read the message. Without a system account, it would deliver it.
+		if c.nc.FlushTimeout(timeout) != nil {
+			c.Close()
+		}
+		revoke()
+	}()
+	traced := onlyTraced(m, destination)
+	traced.Header.Set(msgtrace.ChangesHeader, "true")
+	err = c.await(ctx, traced, events, func(event *nats.Msg) bool { return more(event.Data) })
+	if isRefusal(err) && context.Cause(c.replies) == nil {
+		return awaitAfterRefusal(ctx, events, more, err)
+	}
+	return err
+}
+
+func onlyTraced(m *nats.Msg, destination string) *nats.Msg {
+	traced := &nats.Msg{Subject: m.Subject, Data: m.Data, Header: nats.Header{
+		msgtrace.DestHeader: {destination}, msgtrace.OnlyHeader: {"true"},
+	}}
+	maps.Copy(traced.Header, m.Header)
+	return traced
 }
 
 // refuseWithoutInbox returns why a user who may not subscribe to the inbox gets no trace. No event can arrive, but the
