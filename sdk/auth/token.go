@@ -27,11 +27,14 @@ func SubjectToken(name string) string {
 }
 
 // TopicLevel turns any name into the subject token that MQTT clients see as one level with that name. It is what
-// {{client_id()}} stands for in a topic filter: "AA:BB" stays, and "v1.2" becomes "v1//2". A name that cannot be one
-// level, such as "site/1", becomes its [SubjectToken].
+// {{client_id()}} stands for in a topic filter: "AA:BB" stays, and "v1.2" becomes "v1//2". Different names give
+// different tokens.
+//
+// A name that cannot be one level gives the level of its [SubjectToken] followed by ".*", so "site/1" is seen as
+// "site%2F1.*". [CheckTopicLevel] refuses that ending, so no other name has that level.
 func TopicLevel(name string) string {
 	if CheckTopicLevel(name, false) != nil {
-		return SubjectToken(name)
+		return levelToken(SubjectToken(name) + ".*")
 	}
 	return levelToken(name)
 }

@@ -15,11 +15,11 @@ def subject_token(name: str) -> str:
 def topic_level(name: str) -> str:
     """Returns the token that MQTT clients see as one level of a topic, as {{client_id()}} does.
 
-    A name that cannot be one level, such as "site/1", becomes its subject_token.
+    A name that cannot be one level is encoded: "site/1" is seen as "site%2F1.*". No other name gives that token.
     """
     has_unfit = any(c in "/+#" or unicodedata.category(c) == "Cc" or (c.isspace() and c != " ") for c in name)
     if not name or has_unfit or {"*", ">"} & set(name.split(".")):
-        return subject_token(name)
+        return subject_token(name) + "//*"
     return name.replace(".", "//").replace(" ", "/%20")
 
 

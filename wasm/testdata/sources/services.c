@@ -40,6 +40,10 @@ void trellis_message(const trellis_message_t *m) {
         r = trellis_increment(m->payload, 1, 0);
     else if (trellis_is(m->subject, "call.ask"))
         r = trellis_ask(m->payload, trellis_string("question"));
+    else if (trellis_is(m->subject, "call.level"))
+        r = trellis_topic_level(m->payload);
+    else if (trellis_is(m->subject, "call.key"))
+        r = trellis_key_token(m->payload);
     if (trellis_is(m->subject, "call.fail")) {
         trellis_fail(m->payload);
         return;

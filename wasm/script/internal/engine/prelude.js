@@ -341,7 +341,7 @@ function (native, messagePrototype, optionsText) {
   function topicLevel(name) {
     const token = subjectToken(name);
     const isNoLevel = /^$|[/+#\p{Cc}]|[^\P{White_Space} ]|(^|\.)[*>](\.|$)/u.test(name);
-    return isNoLevel ? token : name.replaceAll(".", "//").replaceAll(" ", "/%20");
+    return isNoLevel ? `${token}//*` : name.replaceAll(".", "//").replaceAll(" ", "/%20");
   }
 
   /** Encodes a name as auth.KeyToken does in Go. @param {string} name */
