@@ -144,6 +144,8 @@ func (c *Conn) causeLocked(reason Reason, replaced bool) clientevent.Cause {
 		return clientevent.KeepAlive
 	case ServerShutdown:
 		return clientevent.Shutdown
+	case ServerLost:
+		return clientevent.ServerLost
 	}
 	return clientevent.ClosedByServer
 }
@@ -205,8 +207,8 @@ func (c *Conn) DisconnectingClient() *clientevent.Client {
 	return new(c.clientIn(a))
 }
 
-// serverLost is the reason of the disconnect event for a client of a process that has ended.
-const serverLost Reason = "Server Lost"
+// ReportGivenUp reports the disconnect of a client whose server the cluster has given up, ahead of its close.
+func (c *Conn) ReportGivenUp() { c.reportDisconnect(ServerLost) }
 
 // ReportLost reports the disconnect of a client that another process has held, if its account still has such events.
 func (m *Manager) ReportLost(client clientevent.Client) {
@@ -216,7 +218,7 @@ func (m *Manager) ReportLost(client clientevent.Client) {
 	}
 	d.ClientEvents().Add(&clientevent.Event{
 		Type: clientevent.Disconnect, Time: m.clock.Now().UTC(), Client: client,
-		Reason: string(serverLost), Cause: clientevent.ServerLost,
+		Reason: string(ServerLost), Cause: clientevent.ServerLost,
 	})
 }
 

@@ -28,6 +28,7 @@ const (
 	ControlLineTooLong       Reason = "Maximum Control Line Exceeded"
 	TooManySubscriptions     Reason = "Maximum Subscriptions Exceeded"
 	ServerShutdown           Reason = "Server Shutdown"
+	ServerLost               Reason = "Server Lost" // its process has ended, or its cluster has given it up
 	TLSHandshake             Reason = "TLS Handshake Failure"
 	Kicked                   Reason = "Kicked"
 	DuplicateClientID        Reason = "Duplicate Client ID"

@@ -5,6 +5,7 @@ package mqtt
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -130,8 +131,54 @@ func TestServerThatWasGivenUpClosesItsConnections(t *testing.T) {
 			for _, err := device.Read(); err == nil; _, err = device.Read() { // a DISCONNECT may come first
 			}
 		}
+		for range 2*len(devices) - 1 { // the cluster and the server each report every device
+			var e struct {
+				Cause    string
+				Replaced bool
+			}
+			must(t, json.Unmarshal(nextMessage(t, events).Data, &e))
+			equal(t, "cause, and whether it is replaced", fmt.Sprint(e.Cause, " ", e.Replaced), "server_lost false")
+		}
 		equal(t, "connections", len(lost.Node().Broker().Sessions().Conns()), 0)
 		equal(t, "the list", listed(t, addrs[0]), map[string]bool{})
+	})
+}
+
+func TestDeviceThatReturnsAtOnceFromAServerThatWasGivenUpIsListed(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		cluster, addrs := startWithList(t, 3)
+		lost := cluster.Servers[0]
+		links := []*vnet.Link{cluster.Link(lost, cluster.Servers[1]), cluster.Link(lost, cluster.Servers[2])}
+		device := Open(t, addrs[0], 5, Connect{ID: "device"})
+		time.Sleep(time.Second)
+		for _, l := range links {
+			l.Cut()
+		}
+		time.Sleep(settleTime)
+		for _, l := range links {
+			l.Heal()
+		}
+		must(t, device.Conn.SetReadDeadline(time.Now().Add(settleTime)))
+		farewell, err := io.ReadAll(device.Conn)
+		must(t, err)
+		const unspecifiedError = 0x80 // clients do not reconnect after "session taken over"
+		equal(t, "reason code", farewell[2], byte(unspecifiedError))
+		Open(t, addrs[1], 5, Connect{ID: "device"})
+		time.Sleep(settleTime)
+		equal(t, "the list", listed(t, addrs[2]), map[string]bool{"online/device": true})
+	})
+}
+
+func TestListHasAnEntryForEachOfTwoSimilarIDs(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		_, addrs := startWithList(t, 1)
+		Open(t, addrs[0], 4, Connect{ID: "device/1"})
+		other := Open(t, addrs[0], 4, Connect{ID: "device%2F1"})
+		time.Sleep(time.Second)
+		equal(t, "devices", len(listed(t, addrs[0])), 2)
+		other.Disconnect()
+		time.Sleep(time.Second)
+		equal(t, "the list", listed(t, addrs[0]), map[string]bool{"online/device%2F1.*": true})
 	})
 }
 
@@ -228,23 +275,28 @@ func TestDeviceThatMovesDuringAPartitionStaysListed(t *testing.T) {
 	}
 }
 
-func TestServerThatStopsAfterAPartitionRemovesNoDeviceThatHasMoved(t *testing.T) {
-	vnet.Test(t, func(t *testing.T) {
-		cluster, addrs := startWithList(t, 3)
-		openDevices(t, addrs[0])
-		time.Sleep(time.Second)
-		first := cluster.Servers[0]
-		links := []*vnet.Link{cluster.Link(first, cluster.Servers[1]), cluster.Link(first, cluster.Servers[2])}
-		for _, l := range links {
-			l.Cut()
-		}
-		openWhenReady(t, func() string { return addrs[1] }, 4, Connect{ID: "device:returning"})
-		for _, l := range links {
-			time.AfterFunc(500*time.Millisecond, l.Heal)
-		}
-		first.Stop()
-		first.Start()
-		time.Sleep(settleTime)
-		equal(t, "the list", listed(t, addrs[2]), map[string]bool{"online/device:returning": true})
-	})
+// The partition may heal before the server stops its MQTT sessions, meanwhile, or afterwards.
+func TestListHasTheConnectedDevicesAfterAStopAtTheEndOfAPartition(t *testing.T) {
+	for healing := 500 * time.Millisecond; healing <= 3*time.Second; healing += 500 * time.Millisecond {
+		t.Run(healing.String(), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				cluster, addrs := startWithList(t, 3)
+				openDevices(t, addrs[0])
+				time.Sleep(time.Second)
+				first := cluster.Servers[0]
+				links := []*vnet.Link{cluster.Link(first, cluster.Servers[1]), cluster.Link(first, cluster.Servers[2])}
+				for _, l := range links {
+					l.Cut()
+				}
+				openWhenReady(t, func() string { return addrs[1] }, 4, Connect{ID: "device:returning"})
+				for _, l := range links {
+					time.AfterFunc(healing, l.Heal)
+				}
+				first.Stop()
+				first.Start()
+				time.Sleep(settleTime)
+				equal(t, "the list", listed(t, addrs[2]), map[string]bool{"online/device:returning": true})
+			})
+		})
+	}
 }

@@ -91,6 +91,8 @@ func (c *codec) Disconnect(cause error) {
 	case errors.Is(cause, state.ErrTakenOver):
 		code = packet.SessionTakenOver
 		reason = session.DuplicateClientID
+	case errors.Is(cause, state.ErrGivenUp):
+		reason = session.ServerLost
 	case errors.Is(cause, state.ErrReceiveMaximum):
 		code = packet.ReceiveMaximumExceeded
 	case errors.Is(cause, state.ErrHeldUp):

@@ -73,8 +73,8 @@ type Client interface {
 	AppendRefusal(dst []byte, kind Ack, id uint16, reason Reason, text string) []byte
 	// Certificate returns the subject of the retained copy that Sparkplug B makes of a message, or nil.
 	Certificate(subject []byte) []byte
-	// Disconnect closes the connection because of ErrTakenOver, ErrProtocol, ErrReceiveMaximum, ErrHeldUp or a
-	// JetStream failure. The cause has been logged.
+	// Disconnect closes the connection because of ErrTakenOver, ErrGivenUp, ErrProtocol, ErrReceiveMaximum,
+	// ErrHeldUp or a JetStream failure. The cause has been logged.
 	Disconnect(cause error)
 }
 
@@ -110,6 +110,7 @@ var (
 	ErrFlapping          = errors.New("client ID was taken over less than a second ago")
 	ErrBusy              = errors.New("in the process of connecting")
 	ErrQuota             = errors.New("quota exceeded")
+	ErrGivenUp           = errors.New("the cluster has given this server up")
 	ErrTakenOver         = errors.New("session taken over")
 	ErrProtocol          = errors.New("protocol violation")
 	ErrReceiveMaximum    = errors.New("receive maximum exceeded")

@@ -345,7 +345,7 @@ func (d *draft) commit(listen bool) (err error) {
 		}
 		if conflict(err) {
 			s.remoteSeq.Store(math.MaxUint64)
-			go s.evict()
+			s.closeSuperseded()
 		}
 		return err
 	}

@@ -45,7 +45,7 @@ func (s *Session) reportDisconnect() (isComplete bool) {
 func (s *Session) hasMoved() (bool, error) {
 	m := s.account.manager
 	if s.superseded() {
-		return true, nil
+		return !s.isGivenUp(), nil
 	}
 	var stored *record
 	var err error
@@ -125,7 +125,7 @@ func (a *account) awaitEvents(ctx context.Context) (isComplete bool) {
 	defer cancel()
 	arePublished := config.Broker.Sessions().AwaitEvents(ctx, a.name)
 	areSent := config.AwaitPublications == nil || config.AwaitPublications(ctx, a.name)
-	return arePublished && areSent && a.lateRetained.isEmpty()
+	return arePublished && areSent && a.lateRetained.isEmpty() && !a.manager.lostRetained.Load()
 }
 
 // reportLost publishes the disconnect of a connection whose owner is gone. r has been released. It first stores a

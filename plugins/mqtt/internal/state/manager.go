@@ -48,8 +48,10 @@ type Manager struct {
 	ctx      context.Context // ends when no more requests are answered
 	cancel   context.CancelFunc
 
-	serving     context.Context // ends when Close begins
-	stopServing context.CancelFunc
+	// lostRetained is set once a retained publication has come too late for a server that stops.
+	lostRetained atomic.Bool
+	serving      context.Context // ends when Close begins
+	stopServing  context.CancelFunc
 
 	mu struct {
 		sync.Mutex

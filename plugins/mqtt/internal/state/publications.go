@@ -25,6 +25,7 @@ func (m *Manager) StorePublications(account string, messages []transform.Publica
 	published := m.time.Wall()
 	a, err := m.accountState(account)
 	if err != nil {
+		m.noteUnstored(messages...)
 		return err
 	}
 	unprepared := a.prepare()
@@ -49,6 +50,9 @@ func (m *Manager) StorePublications(account string, messages []transform.Publica
 			}
 		}
 		err = cmp.Or(err, failure)
+		if failure != nil && r.prefix == retainedPrefix {
+			m.noteUnstored(*r.message)
+		}
 		if failure != nil && r.prefix == messagePrefix {
 			r.message.QoS = 0
 		}
@@ -59,6 +63,14 @@ func (m *Manager) StorePublications(account string, messages []transform.Publica
 		}
 	}
 	return err
+}
+
+// noteUnstored records whether the server's stop has kept a retained publication from its stream. That may be the one
+// about a disconnect, which the session's record must then still owe.
+func (m *Manager) noteUnstored(messages ...transform.Publication) {
+	if m.closing.Load() && slices.ContainsFunc(messages, func(p transform.Publication) bool { return p.Retain }) {
+		m.lostRetained.Store(true)
+	}
 }
 
 func (a *account) appendStoreRequests(requests []storeRequest, p *transform.Publication) []storeRequest {

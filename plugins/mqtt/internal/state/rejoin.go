@@ -48,8 +48,30 @@ func (a *account) closeGivenUp() error {
 		}
 		if (current == nil || !a.manager.stored(current)) && !s.closed.Load() {
 			s.remoteSeq.Store(max(s.seq.Load()+1, s.remoteSeq.Load()))
-			s.yieldToRemote()
+			s.closeSuperseded()
 		}
 	}
 	return nil
+}
+
+// isGivenUp reports whether a superseded session is known to have been ended for this server, and not taken by another
+// connection. Such a record is marked as crashed, or deleted if its session was clean.
+func (s *Session) isGivenUp() bool {
+	current, _, err := s.account.loadRecord(s.hash)
+	return err == nil && (current == nil || current.Crashed)
+}
+
+// closeGivenUp closes a connection that the cluster counts as lost. The device may connect to another server at once,
+// and no record makes that server wait for this one. So the disconnect is published first.
+func (s *Session) closeGivenUp() {
+	m := s.account.manager
+	s.conn.AwaitInput()
+	if s.closed.Load() {
+		return
+	}
+	m.config.Log.Warnf("%s - Closing because the cluster has given this server up, and ended the session of %q",
+		s.conn, s.id)
+	s.conn.ReportGivenUp()
+	s.awaitEvents(m.serving)
+	s.evict(ErrGivenUp)
 }

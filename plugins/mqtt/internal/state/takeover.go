@@ -61,23 +61,38 @@ func (s *Session) yield(announce func()) {
 	}
 	s.account.noteTakeover(s.hash)
 	announce()
-	s.evict()
+	s.evict(ErrTakenOver)
 }
 
 // yieldToRemote is yield, in the background, for a connection on another server. Only the first call counts.
 func (s *Session) yieldToRemote() {
+	s.yielding.Do(func() { go s.yield(s.logRemoteTakeover) })
+}
+
+func (s *Session) logRemoteTakeover() {
+	s.account.manager.config.Log.Warnf(
+		"%s - Closing because a remote connection has started with the same client ID: %q", s.conn, s.id)
+}
+
+// closeSuperseded is yieldToRemote after another server has replaced or deleted the record. It may have done so for a
+// new connection, or because the cluster has given this server up.
+func (s *Session) closeSuperseded() {
 	s.yielding.Do(func() {
-		go s.yield(func() {
-			s.account.manager.config.Log.Warnf(
-				"%s - Closing because a remote connection has started with the same client ID: %q", s.conn, s.id)
-		})
+		go func() {
+			if s.isGivenUp() {
+				s.closeGivenUp()
+			} else {
+				s.yield(s.logRemoteTakeover)
+			}
+		}()
 	})
 }
 
-// evict closes the connection because another one has taken the session over.
-func (s *Session) evict() {
-	if !s.evicted.Swap(true) {
-		s.client.Disconnect(ErrTakenOver)
+// evict closes the connection because it has lost its session.
+func (s *Session) evict(cause error) {
+	wasEvicted := s.evicted.Swap(true)
+	if !wasEvicted {
+		s.client.Disconnect(cause)
 		s.Close(Disconnection{})
 	}
 }
@@ -206,7 +221,7 @@ func (a *account) noteRemoteRecord(hash string, seq uint64) {
 	}
 	s.remoteSeq.Store(max(seq, s.remoteSeq.Load()))
 	if s.superseded() {
-		s.yieldToRemote()
+		s.closeSuperseded()
 	}
 }
 
