@@ -56,10 +56,11 @@ func appendLines(lines []string, path string, table *option.Table, v *option.Val
 	switch {
 	case v.Kind == option.Map:
 		for _, field := range v.Fields {
-			if row := table.Lookup(field.Key); row != nil {
-				lines = appendLines(lines, path+"."+row.Name, row.Table, field.Value)
-			} else { // a name, in which case counts
+			switch row := table.Lookup(field.Key); {
+			case row == nil: // a name, in which case counts
 				lines = appendLines(lines, path+"."+field.Key, table, field.Value)
+			case !isDefault(row, field.Value):
+				lines = appendLines(lines, path+"."+row.Name, row.Table, field.Value)
 			}
 		}
 	case v.Kind == option.List && len(v.List) == 1:
@@ -76,6 +77,20 @@ func appendLines(lines []string, path string, table *option.Table, v *option.Val
 		return append(lines, fmt.Sprintf("%s %q", path, usualSpelling(key, v)))
 	}
 	return lines
+}
+
+// isDefault reports whether writing a value is known to equal leaving its option out.
+func isDefault(row *option.Option, v *option.Value) bool {
+	switch v.Kind {
+	case option.Int:
+		isUnset := v.Int == 0 && (row.ZeroIsDefault || row.Name == "order")
+		return isUnset || row.Default == v.Int
+	case option.Bool:
+		return row.Default == v.Bool
+	case option.String:
+		return row.Default == v.Text
+	}
+	return false
 }
 
 // usualSpelling returns one text for the ways to write a value.

@@ -35,7 +35,7 @@ func TestDoctorNamesTheSectionsInWhichServersDiffer(t *testing.T) {
 		accounts = "mappings { from: %s }"
 	)
 	for section, c := range map[string]struct{ common, same, other string }{
-		"transforms": {fmt.Sprintf(mask, "a"), fmt.Sprintf(mask, "[a]"), ""},
+		"transforms": {fmt.Sprintf(mask, "a"), fmt.Sprintf(mask, "[a], order: 0"), ""},
 		"authentication": {
 			"auth: [{driver: userpass}]", "AUTH = [{driver = userpass}]",
 			`auth: [{driver: userpass}, {driver: http, config {url: "http://127.0.0.1:1/secret"}}]`,
