@@ -80,12 +80,19 @@ type sqlError interface {
 	SQLState() string
 }
 
+// crowdedError is an error of MySQL that refuses a connection because there are too many.
+type crowdedError interface {
+	error
+	TooManyConnections()
+}
+
 // provesNothing reports whether a trial has failed for a reason that a takeover does not have: the driver cannot be
 // tried without harm, or the owner has all connections that the database allows.
 func provesNothing(err error) bool {
 	const tooManyConnections = "53300"
 	refusal, isSQL := errors.AsType[sqlError](err)
-	return errors.Is(err, storefault.ErrMayTakeOver) || isSQL && refusal.SQLState() == tooManyConnections
+	_, isCrowded := errors.AsType[crowdedError](err)
+	return errors.Is(err, storefault.ErrMayTakeOver) || isCrowded || isSQL && refusal.SQLState() == tooManyConnections
 }
 
 // restart follows a reload, which may have changed the settings.

@@ -58,7 +58,7 @@ func (Driver) Open(
 	store, opening, err := rowstore.OpenServer(ctx, settings, parse, config)
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("mysql: database %q on %s: %w%s",
-			connection.DBName, connection.Addr, err, advice(err))
+			connection.DBName, connection.Addr, markCrowded(err), advice(err))
 	}
 	return store, opening, nil
 }

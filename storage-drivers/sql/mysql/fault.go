@@ -24,8 +24,10 @@ const (
 	tableMissing         = 1146
 	unknownVariable      = 1193
 	tableCrashed         = 1194
+	tooManyOfUser        = 1203
 	lockTimeout          = 1205
 	deadlock             = 1213
+	userLimitReached     = 1226
 	subqueryNotScalar    = 1242
 	readOnlyServer       = 1290
 	readOnlyTransaction  = 1792
@@ -80,4 +82,21 @@ func advice(err error) string {
 		return "; check user and password in dsn"
 	}
 	return ""
+}
+
+// crowdedError is the refusal of a connection because the database has too many.
+type crowdedError struct{ error }
+
+func (e crowdedError) Unwrap() error { return e.error }
+
+// TooManyConnections tells a standby that its login may be right.
+func (crowdedError) TooManyConnections() {}
+
+// markCrowded returns a crowdedError for such a refusal, and any other error as it is.
+func markCrowded(err error) error {
+	switch number(err) {
+	case tooManyConnections, tooManyOfUser, userLimitReached:
+		return crowdedError{err}
+	}
+	return err
 }

@@ -1,6 +1,8 @@
 package mysql
 
 import (
+	"database/sql"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -55,6 +57,30 @@ func TestDocumentedGrantsSufficeForTheFirstStart(t *testing.T) {
 	execute(t, server, "DELETE FROM granted.trellis_migrations") // as a first start that was interrupted leaves it
 	store, _, err := try(t, settings)
 	closed(t, store, err)
+}
+
+func TestUserWithoutAFreeConnectionIsToldApartFromAFailedLogin(t *testing.T) {
+	t.Parallel()
+	needServer(t)
+	execute(t, server, "CREATE DATABASE crowded", "CREATE USER crowded@localhost WITH MAX_USER_CONNECTIONS 1",
+		"GRANT ALL ON crowded.* TO crowded@localhost")
+	defer execute(t, server, "DROP DATABASE crowded", "DROP USER crowded@localhost")
+	_, place, _ := strings.Cut(server.DSN, "@")
+	place = "@" + place[:strings.LastIndexByte(place, '/')] + "/crowded"
+	owner, err := sql.Open("mysql", "crowded"+place)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer owner.Close()
+	if err := owner.PingContext(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for login, want := range map[string]bool{"crowded": true, "crowded:wrong": false} {
+		_, _, err := try(t, fmt.Sprintf(`{"dsn": %q}`, login+place))
+		if err == nil || errors.As(err, new(interface{ TooManyConnections() })) != want {
+			t.Errorf("%s: %v", login, err)
+		}
+	}
 }
 
 // It changes the shared server, so it does not run in parallel.
