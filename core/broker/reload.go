@@ -59,7 +59,11 @@ func (c *Change) Commit() {
 	b := c.broker
 	b.dispatcher.SetLimits(c.settings.delivery)
 	b.nats.Reload(c.settings.nats)
+	maxPayload := b.sessions.Settings().MaxPayload
 	b.endpoints.updateShadows(b.sessions.Reload(c.settings.session))
+	if b.sessions.Settings().MaxPayload != maxPayload {
+		b.nats.AnnounceMaxPayload()
+	}
 }
 
 // Recheck authenticates again the clients whose identity selects accepts, with the credentials that they sent. A

@@ -97,7 +97,7 @@ func (c *codec) Greet() {
 // currentInfo returns INFO for a client that has logged in.
 func (c *codec) currentInfo() Info {
 	info := c.info()
-	info.MaxPayload = int(c.conn.MaxPayload())
+	info.MaxPayload = int(c.conn.NextMaxPayload())
 	return info
 }
 
@@ -128,6 +128,16 @@ func (c *codec) updateInfo() {
 	if c.takesInfo {
 		info := c.currentInfo()
 		c.send(info.line())
+	}
+}
+
+// AnnounceMaxPayload tells the clients in this process of a changed limit. They enforce the one that they know, and
+// have no reason to reconnect.
+func (s *Server) AnnounceMaxPayload() {
+	for _, conn := range s.sessions.Conns() {
+		if c, ok := conn.Codec().(*codec); ok && c.piped {
+			c.updateInfo()
+		}
 	}
 }
 

@@ -200,6 +200,25 @@ func TestAReloadChangesOrEndsASession(t *testing.T) {
 	await(t, func() error { return ann.get("streams").check(http.StatusForbidden, "Permissions Violation") })
 }
 
+func TestSessionFollowsAChangedMaxPayload(t *testing.T) {
+	t.Parallel()
+	const small, large = "max_payload: 2KB\n", "max_payload: 16KB\n"
+	s := start(t, accounts("")+loginOn+small)
+	b := s.login("app")
+	publish := func(status int) {
+		t.Helper()
+		await(t, func() error {
+			return b.act("publish", object{"subject": "news", "payload": make([]byte, 4096)}).check(status)
+		})
+	}
+	publish(http.StatusRequestEntityTooLarge)
+	s.Reload(accounts("") + loginOn + large)
+	publish(http.StatusOK)
+	s.Reload(accounts("") + loginOn + small)
+	publish(http.StatusRequestEntityTooLarge)
+	b.get("streams").ok()
+}
+
 func TestSessionsExpire(t *testing.T) {
 	t.Parallel()
 	for _, option := range []string{"session_lifetime", "idle_timeout"} {
