@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/core/session"
 	"github.com/trellismq/trellis/core/session/natsclient"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 )
 
 var (
@@ -38,6 +39,7 @@ type Broker struct {
 	nats       *natsclient.Server
 	events     events
 	endpoints  endpointSet
+	turns      runqueue.Watchdog        // of all services
 	metrics    func() (*Service, error) // publishes service latency metrics
 	shutdown   sync.Once
 

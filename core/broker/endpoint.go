@@ -203,6 +203,7 @@ func (e *endpoint) sendThrough(
 		batch = batch[n:]
 	}
 	source.DeferWrites(nil)
+	source.InTurn(nil)
 	source.End()
 }
 

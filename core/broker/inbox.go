@@ -27,7 +27,6 @@ type inbox struct {
 	partial []byte         // a frame cut by the end of a chunk
 	batch   outbox.Traffic // handled since drained was called
 	ingest  uint32         // of those messages, if the service is a stream; see delivery.Message
-	behind  bool           // more messages waited after the last write
 	message Message        // scratch
 	closed  atomic.Bool
 	handled atomic.Int64 // messages that the service has got
@@ -52,8 +51,8 @@ func (in *inbox) Write(bufs [][]byte) (int, error) {
 	if in.drained == nil || in.closed.Load() {
 		return total, nil
 	}
-	in.behind = in.pending() > int64(total) // the outbox still counts this write
-	if !in.behind || in.batch.Messages >= minBatchMessages || in.batch.Bytes >= minBatchBytes {
+	behind := in.pending() > int64(total) // the outbox still counts this write
+	if !behind || in.batch.Messages >= minBatchMessages || in.batch.Bytes >= minBatchBytes {
 		in.endBatch()
 	}
 	return total, nil
@@ -75,7 +74,6 @@ func (in *inbox) enterGeneration(frame []byte) {
 		return
 	}
 	if in.batch.Messages > 0 && in.drained != nil {
-		in.behind = true
 		in.endBatch()
 	}
 	in.ingest = ingest

@@ -67,30 +67,6 @@ func (c *collector) wait(t *testing.T, n int) []string {
 	}
 }
 
-func TestServiceKnowsWhetherItIsBehind(t *testing.T) {
-	t.Parallel()
-	b := newBroker(t)
-	var s *broker.Service
-	queued, behind := make(chan struct{}), make(chan bool, 8)
-	s, err := b.NewService(broker.ServiceOptions{Handle: func(*broker.Message) { <-queued }, Drained: func() { behind <- s.Behind() }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
-	if err := s.Subscribe("", "work", ""); err != nil {
-		t.Fatal(err)
-	}
-	large := broker.Outgoing{Subject: []byte("work"), Body: make([]byte, 256<<10)} // more than is gathered
-	err = newCollector(t, b).service.Send("", []broker.Outgoing{large, large})
-	close(queued)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if first, second := <-behind, <-behind; !first || second {
-		t.Errorf("behind after the first of two messages: %v, after the second: %v", first, second)
-	}
-}
-
 func TestServiceKnowsWhatAMessageIsFor(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
 	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/core/netio/outbox"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 )
 
 // messages pools the arguments of inline handlers.
@@ -44,11 +45,6 @@ type ServiceOptions struct {
 	// It runs on the client's goroutine, must not block, and may overlap with itself and with Handle. If it returns
 	// false, Handle gets the message.
 	Try func(m *Message) bool
-	// Now, if set, takes the place of Handle and Drained for a client's single message while the inbox is empty,
-	// unless Suits is set and returns false. Both run on the client's goroutine and never overlap with Handle. Suits
-	// must not block. Now may, and calls release as soon as other messages may be handled.
-	Now   func(m *Message, release func())
-	Suits func(m *Message) bool
 	// Drained, if set, is called on the service's goroutine after Handle has received a batch of messages.
 	Drained func()
 	// Trace, if set, is called for each traced message on the publisher's goroutine. It returns what a stream would
@@ -70,7 +66,6 @@ type Service struct {
 	endpoint
 	options ServiceOptions
 	inbox   inbox
-	release func() // ends the exclusive use of the inbox by Now
 	refused atomic.Int64
 }
 
@@ -81,8 +76,7 @@ func (b *Broker) NewService(o ServiceOptions) (*Service, error) {
 		o.Refusal = overloaded
 	}
 	s := &Service{options: o}
-	queue := s.target.Outbox()
-	s.inbox.handle, s.inbox.drained, s.release = o.Handle, o.Drained, queue.Release
+	s.inbox.handle, s.inbox.drained = o.Handle, o.Drained
 	s.inbox.target = &s.target
 	s.inbox.direct = o.NonBlocking
 	s.inbox.pending = s.Target().Pending
@@ -103,9 +97,6 @@ func (s *Service) Name() string { return s.options.Name }
 
 // Refused returns the number of messages that found the inbox full.
 func (s *Service) Refused() int64 { return s.refused.Load() }
-
-// Behind reports whether more messages wait in the inbox. Only Drained may call it.
-func (s *Service) Behind() bool { return s.inbox.behind }
 
 // Subscribe subscribes in an account. queue may be empty.
 func (s *Service) Subscribe(accountName, subject, queue string) error {
@@ -166,22 +157,11 @@ func (r *serviceReceiver) Try(frame []byte, batch *netio.PollBatch) bool {
 	return handled
 }
 
-func (r *serviceReceiver) HandleInline(frame []byte, link *netio.Link) bool {
-	o := &r.options
-	if o.Now == nil || !r.target.Outbox().TryAcquire() {
-		return false
-	}
-	m := messages.Get().(*Message)
-	defer messages.Put(m)
-	r.inbox.enterGeneration(frame)
-	if readFrame(frame, m) != len(frame) || o.Suits != nil && !o.Suits(m) {
-		r.release()
-		return false
-	}
-	link.Detach()
-	o.Now(m, r.release)
-	r.inbox.handled.Add(1)
-	return true
+// RunInTurns and SendIn are for package contract.
+func (r *serviceReceiver) RunInTurns() { r.target.Outbox().RunInTurns(&r.broker.turns) }
+
+func (r *serviceReceiver) SendIn(t *runqueue.Turn, accountName string, batch []Outgoing) error {
+	return r.send(accountName, batch, func(source *delivery.Source) { source.InTurn(t) })
 }
 
 func (r *serviceReceiver) AllRequests(bufs [][]byte) bool {

@@ -17,49 +17,6 @@ import (
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
-// Connections may share a goroutine. One that has to wait for something, here for a
-// service that deals with its messages on the spot, keeps no other one waiting, and
-// goes on when its wait is over.
-func TestWaitingConnectionKeepsNobodyElse(t *testing.T) {
-	t.Parallel()
-	b := brokertest.Start(t, broker.Options{})
-	began, goOn := make(chan string), make(chan struct{})
-	handle := func(m *broker.Message) {
-		began <- string(m.Payload)
-		<-goOn
-	}
-	s, err := b.NewService(broker.ServiceOptions{
-		Name:   "slow",
-		Handle: handle, // when others had something at the same time
-		Now: func(m *broker.Message, release func()) {
-			handle(m)
-			release()
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Subscribe("", "slow", ""); err != nil {
-		t.Fatal(err)
-	}
-	addr := b.Addr().String()
-	other := wire.Ready(t, addr)
-	for i := range 20 {
-		c := wire.Ready(t, addr)
-		for j := range 3 {
-			text := fmt.Sprint(i, ".", j)
-			c.Send(wire.Pub("slow", text))
-			if got := natsgo.Await(t, "the service", began); got != text {
-				t.Fatalf("got %q, want %q", got, text)
-			}
-			other.Sync()
-			wire.Ready(t, addr).Close()
-			goOn <- struct{}{}
-			c.Sync()
-		}
-	}
-}
-
 // Many who ask one service at a time get their own answers, whoever writes them.
 func TestManyAskOne(t *testing.T) {
 	t.Parallel()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 )
 
 // maxIdleSources is the number of pooled sources that an endpoint keeps for later sends.
@@ -26,13 +27,14 @@ type sourcePool struct {
 // SendAndWait is Send for a sender that waits for the egress hooks of its messages. They pass the generation g, or
 // the current one if that is nil. Package contract calls it.
 func (r *serviceReceiver) SendAndWait(
-	p *pipeline.WaitPolicy, g *delivery.Generation, accountName string, batch []Outgoing,
+	t *runqueue.Turn, p *pipeline.WaitPolicy, g *delivery.Generation, accountName string, batch []Outgoing,
 ) error {
 	e, transforms := &r.endpoint, r.broker.dispatcher.Transforms().Current()
 	if g != nil {
 		transforms = g.Pipeline()
 	}
 	prepare := func(source *delivery.Source) {
+		source.InTurn(t)
 		if g != nil {
 			source.ContinueIn(g)
 		}

@@ -21,6 +21,9 @@ func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
 	}
 	var result outbox.Result
 	offer := outbox.Offer{Buffer: st.buf}
+	if !pinned { // ingest transforms may take long
+		offer.Lender = o.from.link
+	}
 	switch {
 	case o.from.isPeer():
 		if o.from.isLeaf() && o.from.leaf.Pauser != nil { // with compression, its socket may hold any amount

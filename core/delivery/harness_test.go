@@ -704,10 +704,9 @@ func (c *client) Expire(sub *delivery.Subscription) {
 	sub.Remove()
 }
 
-func (*client) Try([]byte, *netio.PollBatch) bool     { return false }
-func (*client) HandleInline([]byte, *netio.Link) bool { return false }
-func (c *client) Refuse(bufs [][]byte)                { _, _ = c.refused.TryWrite(bufs) }
-func (c *client) Traces() bool                        { return c.target.IsStream() }
+func (*client) Try([]byte, *netio.PollBatch) bool { return false }
+func (c *client) Refuse(bufs [][]byte)            { _, _ = c.refused.TryWrite(bufs) }
+func (c *client) Traces() bool                    { return c.target.IsStream() }
 
 func (*client) Trace([]byte, *delivery.Message) *msgtrace.Stream { return &msgtrace.Stream{} }
 

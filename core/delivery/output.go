@@ -129,9 +129,20 @@ func (o *output) writeAll() {
 	}
 	o.touched = emptied(o.touched)
 	if len(o.deferred) > 0 {
-		runtime.Gosched()
-		o.deferred.Flush()
+		o.flushDeferred()
 	}
+}
+
+// flushDeferred writes the deferred output once other sources have had the chance to add theirs.
+func (o *output) flushDeferred() {
+	if t := o.from.link.Borrowed(); t != nil {
+		writes := o.deferred
+		o.deferred = nil
+		t.AtEnd(writes.Flush)
+		return
+	}
+	runtime.Gosched()
+	o.deferred.Flush()
 }
 
 // writeStaged sends all staged output in the middle of a batch.
@@ -166,7 +177,8 @@ func (o *output) deferWrite(st *staged) {
 	} else if batch := o.from.link.PollBatch(); batch != nil {
 		list = &batch.Deferred
 	}
-	if st.target.out.Defer(st.gather(), st.traffic, list, o.borrowedBatch != nil) {
+	isBorrowed := o.borrowedBatch != nil || o.from.link.Borrowed() != nil
+	if st.target.out.Defer(st.gather(), st.traffic, list, isBorrowed) {
 		st.reset()
 	}
 }
@@ -211,11 +223,11 @@ func (o *output) callService(t *Target, frame []byte) bool {
 	if link.Alone() {
 		shared = nil
 	}
-	if t.service.Try(frame, shared) {
+	handled := t.service.Try(frame, shared)
+	if handled {
 		o.scoreTry()
-		return true
 	}
-	return len(o.touched) == 1 && shared == nil && t.service.HandleInline(frame, link)
+	return handled
 }
 
 // scoreTry detaches a polled connection whose inline requests keep being slow, as with a store on a slow disk.

@@ -4,6 +4,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/core/netio/outbox"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -210,6 +211,10 @@ func (s *Source) Reply(text string) { s.deliverer.output.reply(text) }
 
 // DeferWrites moves small writes to the end of a poll batch that the calling goroutine serves. Nil turns that off.
 func (s *Source) DeferWrites(batch *netio.PollBatch) { s.deliverer.output.borrowedBatch = batch }
+
+// InTurn names the turn in which a source without a connection sends, or nil when it has done so. Small writes wait for
+// the end of that turn, and a wait or a transform hands it over.
+func (s *Source) InTurn(t *runqueue.Turn) { s.from.link.Borrow(t) }
 
 // Sync stages the messages that the source still holds, and updates the delivery counts of subscriptions. Call it
 // before changing subscriptions in the middle of a batch.

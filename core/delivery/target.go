@@ -108,8 +108,6 @@ type Service interface {
 	// Try offers a single frame on the publisher's goroutine, and reports whether it was handled. It must not block.
 	// Responses may be deferred to the end of batch, if that is not nil.
 	Try(frame []byte, batch *netio.PollBatch) bool
-	// HandleInline is like Try, but may block after it has called link.Detach.
-	HandleInline(frame []byte, link *netio.Link) bool
 	// Refuse receives the frames that did not fit into the service's queue, or came after a stream closed it.
 	Refuse(bufs [][]byte)
 	// AllRequests reports whether each of the frames has a reply subject, on which it would learn of a refusal.

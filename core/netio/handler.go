@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/netio/outbox"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 )
 
 // Handler is the protocol side of a connection. Its methods are called by the goroutine that serves the connection.
@@ -54,6 +55,7 @@ type Link struct {
 	HeldUntil atomic.Int64
 
 	batch     *PollBatch
+	turn      *runqueue.Turn // nil unless it has been offered tasks outside a poll batch, or is borrowed
 	work      work
 	socket    socket      // nil until the connection is served
 	handling  atomic.Bool // bytes may have left the socket, and their batch has not ended
@@ -96,9 +98,10 @@ func (l *Link) PollBatch() *PollBatch { return l.batch }
 func (l *Link) Alone() bool { return l.batch != nil && l.batch.size == 1 }
 
 // Detach keeps the current goroutine for this connection and moves the other polled connections to a new one. A
-// handler calls it before it blocks or starts long work. It ends what [Link.Work] has announced.
+// handler calls it before it blocks or starts long work. It ends what [Link.Work] has announced, and the turn.
 func (l *Link) Detach() {
 	l.endWork()
+	l.takeTurn().End()
 	if b := l.batch; b != nil {
 		l.batch = nil
 		b.handOff()
@@ -110,8 +113,9 @@ type PollBatch struct {
 	// Deferred is flushed after the last connection, so that their output for one receiver takes one write.
 	Deferred outbox.Deferred
 
-	size    int    // number of connections
-	handOff func() // continues the batch on another goroutine
+	size    int            // number of connections
+	turn    *runqueue.Turn // nil unless it has been offered tasks
+	handOff func()         // continues the batch on another goroutine
 	// workDeadline is the time of the work slots from which all work is heavy. It is 0 until the first work.
 	workDeadline time.Duration
 }

@@ -40,14 +40,16 @@ type load struct {
 	lastBatch   int64 // Unix nanoseconds
 }
 
-// noteRead records a read of n bytes with its work, and reports whether the connection should join the poller.
-func (l *load) noteRead(n int, w *work) bool {
+// noteRead records a read of n bytes with its work.
+func (l *load) noteRead(n int, w *work) {
 	l.smallReads++
 	if n > maxSmallRead || w.wasHeavy() {
 		l.smallReads = 0
 	}
-	return l.smallReads >= l.readsToJoin
 }
+
+// isLight reports whether the connection should join the poller.
+func (l *load) isLight() bool { return l.smallReads >= l.readsToJoin }
 
 // noteSole records whether the connection was alone in a batch that began at now, and reports isSole.
 func (l *load) noteSole(b *PollBatch, now int64) bool {

@@ -60,6 +60,7 @@ func (s *rawSocket) servePolled(b *PollBatch, drain bool) (detached bool) {
 		result := s.readPolled(drain)
 		detached := s.link.batch == nil
 		s.link.batch = nil
+		s.link.takeTurn().End() // it has one of its own only if it has detached
 		s.load.polls++
 		work := &s.link.work
 		if detached && work.weight == presumedHeavy && !work.wasHeavy() && !drain {
@@ -117,8 +118,21 @@ func (s *rawSocket) readPolled(drain bool) readResult {
 // short reads, since the end is found when the period is over.
 func (s *rawSocket) runSole() {
 	s.setReadDeadline(time.Now().Add(solePeriod))
-	// The error is the deadline, or an interrupt, which the next read sees again.
-	_ = s.registered().raw.Read(func(uintptr) bool { return s.readAvailable() })
+	s.continueSole()
+}
+
+func (s *rawSocket) continueSole() {
+	for {
+		// The error is the deadline, or an interrupt, which the next read sees again.
+		_ = s.registered().raw.Read(func(uintptr) bool { return s.readAvailable() })
+		t := s.link.takeTurn()
+		if t == nil {
+			break
+		}
+		if !t.Run(func() { go s.continueSole() }) {
+			return
+		}
+	}
 	s.setReadDeadline(time.Time{})
 	s.load.solePolls = 0
 	if s.ended {

@@ -117,21 +117,30 @@ type worker struct {
 	events  [maxBatchSize]syscall.EpollEvent
 	sockets [maxBatchSize]*rawSocket // by event
 	next    int                      // index of the next socket to serve
+	resume  func()                   // continues run on a new goroutine
 }
 
 // start runs w, which first serves the batch it has.
 func (p *poller) start(w *worker, leader bool) {
 	w.poller, w.leader, w.batch.handOff = p, leader, w.handOff
-	p.active.Go(w.run)
+	w.resume = func() { go w.run() }
+	p.active.Add(1)
+	go w.run()
 }
 
+// run serves batches until the worker is no longer needed, or until another goroutine has taken it over.
 func (w *worker) run() {
 	for {
 		if detached := w.serveBatch(); detached != nil {
+			w.poller.active.Done() // the connection is counted by itself
 			detached.run()
 			return
 		}
+		if t := w.batch.takeTurn(); t != nil && !t.Run(w.resume) {
+			return
+		}
 		if !w.leader || !w.poll() {
+			w.poller.active.Done()
 			return
 		}
 		if w.batch.size == w.poller.batchSize { // more sockets may be ready
@@ -173,6 +182,7 @@ func (w *worker) serveBatch() (detached *rawSocket) {
 // handOff moves the rest of the batch, and the leadership, to a new worker.
 func (w *worker) handOff() {
 	w.batch.Deferred.Flush()
+	w.batch.takeTurn().End()
 	rest := new(worker)
 	rest.batch.workDeadline = w.batch.workDeadline
 	rest.batch.size = copy(rest.sockets[:], w.sockets[w.next:w.batch.size])

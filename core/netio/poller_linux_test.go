@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/core/netio"
 	"github.com/trellismq/trellis/core/session"
@@ -117,19 +118,20 @@ func TestEndOfASoleConnectionIsNoticed(t *testing.T) {
 	eventually(t, "nobody is left", func() bool { return b.Connections() == 0 })
 }
 
-// One whose message a service might have dealt with on its goroutine stays when the service did not want to.
-func TestUnsuitedMessageStaysInThePoller(t *testing.T) {
+// One whose messages a service handles in its turn stays, also if the service hands the turn over.
+func TestConnectionWithTurnsStaysInThePoller(t *testing.T) {
 	t.Parallel()
 	b := brokertest.Start(t, broker.Options{})
 	handled := make(chan struct{})
-	s, err := b.NewService(broker.ServiceOptions{
-		Handle: func(*broker.Message) { handled <- struct{}{} },
-		Suits:  func(*broker.Message) bool { return false },
-		Now:    func(*broker.Message, func()) { t.Error("it has got a message that does not suit it") },
-	})
+	var s *broker.Service
+	s, err := b.NewService(broker.ServiceOptions{Handle: func(*broker.Message) {
+		contract.ServiceOf(s).Turn().Leave()
+		handled <- struct{}{}
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
+	contract.ServiceOf(s).RunInTurns()
 	if err := s.Subscribe("", "svc", ""); err != nil {
 		t.Fatal(err)
 	}

@@ -66,26 +66,34 @@ func newPortableSocket(conn net.Conn) *portableSocket {
 }
 
 func (s *portableSocket) serve(h Handler, in input, end func(err error)) {
-	err := s.readLoop(h, in)
-	in.Release()
-	end(err)
-}
-
-func (s *portableSocket) readLoop(h Handler, in input) error {
-	link := h.Link()
+	handOff := func() { go s.serve(h, in, end) }
 	for {
-		link.handling.Store(false)
-		n, err := s.conn.Read(in.Space())
-		link.handling.Store(true)
-		if n > 0 && link.feed(in, h, n) == Closed {
-			return nil
-		}
-		if err != nil {
-			s.eof = errors.Is(err, io.EOF)
-			return readFailure(err)
+		ended, err := s.readOnce(h, in)
+		t := h.Link().takeTurn()
+		if ended {
+			t.End()
+			in.Release()
+			end(err)
+			return
 		}
 		in.Shrink()
+		if !t.Run(handOff) {
+			return
+		}
 	}
+}
+
+// readOnce reads and feeds the handler, and reports whether the connection has ended.
+func (s *portableSocket) readOnce(h Handler, in input) (ended bool, err error) {
+	link := h.Link()
+	link.handling.Store(false)
+	n, err := s.conn.Read(in.Space())
+	link.handling.Store(true)
+	if n > 0 && link.feed(in, h, n) == Closed {
+		return true, nil
+	}
+	s.eof = errors.Is(err, io.EOF)
+	return err != nil, readFailure(err)
 }
 
 func (s *portableSocket) blocking() bool { return true }

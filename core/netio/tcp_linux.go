@@ -69,29 +69,41 @@ func (s *rawSocket) closeWrite() halfClosed {
 	return s.registered().file
 }
 
-// run serves the connection on this goroutine until it ends or joins the poller.
+// run serves the connection on this goroutine until it ends, joins the poller, or passes to another goroutine.
 func (s *rawSocket) run() {
+	s.load.smallReads = 0
+	s.continueRun()
+}
+
+func (s *rawSocket) continueRun() {
 	for {
-		s.load.smallReads = 0
 		if err := s.registered().raw.Read(func(uintptr) bool { return s.readAvailable() }); err != nil {
 			s.err, s.ended = readFailure(err), true
 		}
-		if s.ended {
+		t := s.link.takeTurn()
+		switch {
+		case s.ended:
 			s.finish()
 			return
-		}
-		if s.join() {
+		case s.mayJoin() && s.join():
+			t.Run(nil)
+			return
+		case !t.Run(func() { go s.continueRun() }):
 			return
 		}
 	}
 }
+
+// mayJoin reports whether the connection's traffic is light enough for the poller.
+func (s *rawSocket) mayJoin() bool { return s.poller != nil && s.link.Established && s.load.isLight() }
 
 func (s *rawSocket) finish() {
 	s.in.Release()
 	s.end(s.err)
 }
 
-// readAvailable reads until no more bytes are ready, and reports whether the connection ended or should be polled.
+// readAvailable reads until no more bytes are ready, and reports whether the connection has ended, should be polled, or
+// has a turn. That runs outside the runtime's callback, so that another goroutine can enter it.
 func (s *rawSocket) readAvailable() bool {
 	read := rawRead
 	for {
@@ -101,17 +113,24 @@ func (s *rawSocket) readAvailable() bool {
 		n, result := s.readOnce(read)
 		switch {
 		case result == readEnd:
+			s.link.takeTurn().End()
 			s.ended = true
 			return true
 		case result == readNothing:
 			return false
 		case result == readShort && s.load.isSole(): // see runSole
 			s.in.Shrink()
-			return false
+			return s.link.turn != nil
+		case result == readShort && s.link.turn != nil: // the read after the turn finds the end of the stream
+			s.in.Shrink()
+			s.load.noteRead(n, &s.link.work)
+			return true
 		case result == readShort && !peerClosed(s.fd):
 			s.in.Shrink()
-			return s.poller != nil && s.link.Established && s.load.noteRead(n, &s.link.work)
+			s.load.noteRead(n, &s.link.work)
+			return s.mayJoin()
 		}
+		s.link.takeTurn().End()
 		// In a flood the runtime's monitor thread must be awake, to preempt this goroutine for others.
 		read = scheduledRead
 	}

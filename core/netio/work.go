@@ -60,7 +60,9 @@ type work struct {
 func (l *Link) Work(items int) {
 	w := &l.work
 	switch w.state {
-	case outsideBatch, unlimitedWork:
+	case outsideBatch:
+		l.turn.Leave()
+	case unlimitedWork:
 	case noWork, lightWork:
 		w.items += items
 		l.weighWork(w.items > maxLightItems)
@@ -119,6 +121,7 @@ func (w *work) wasHeavy() bool {
 
 func (l *Link) beginHeavyWork() {
 	w := &l.work
+	l.takeTurn().End()
 	if l.batch != nil {
 		l.Detach()
 		runtime.Gosched() // the poller's new goroutine would otherwise wait for this processor

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
@@ -266,9 +267,9 @@ func (l *localCopy) Updated(document []byte) {
 	}
 }
 
-func (l *localCopy) Ready(c *engine.Consumer) {
+func (l *localCopy) Ready(c *engine.Consumer, t *runqueue.Turn) {
 	if s := l.served.Load(); s != nil {
-		s.Ready(c)
+		s.Ready(c, t)
 	}
 }
 

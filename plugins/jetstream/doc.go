@@ -8,10 +8,12 @@
 //
 // # The path of a published message
 //
-// The stream's service goroutine copies the message into a write batch and validates it (publish.go, validate.go). When
-// the inbox is drained, it submits the batch to the engine. Once the store has committed the batch, the engine calls
+// The stream copies the message from its inbox into a write batch and validates it (publish.go, validate.go). When the
+// inbox is drained, it submits the batch to the engine. Once the store has committed the batch, the engine calls
 // back (frontend.go), and the stream sends the publish acks and wakes its consumers. If the store has failed, the
 // stream keeps the plain publishes until it works again (outage.go).
+//
+// Under light load, all of that runs on the goroutine that has read the message; see package runqueue.
 //
 // # Layout
 //

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/plugins/streams/engine"
@@ -84,7 +85,7 @@ func (s *stream) Marker(_, expired []byte) (marker []byte, ok bool) {
 }
 
 // Ready signals that a consumer may have messages.
-func (s *stream) Ready(c *engine.Consumer) { s.consumers.Notify(c) }
+func (s *stream) Ready(c *engine.Consumer, t *runqueue.Turn) { s.consumers.Notify(c, t) }
 
 // Happened receives the events that no request caused.
 func (s *stream) Happened(e engine.Event) {

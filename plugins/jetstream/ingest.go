@@ -73,6 +73,7 @@ func (p *publisher) runIngest() {
 	if len(q.publishes) == 0 {
 		return
 	}
+	s.turn().Leave()
 	transforms, open := contract.ServiceOf(s.service).AcquireIngest()
 	if transforms != nil {
 		defer transforms.Release()

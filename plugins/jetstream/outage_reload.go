@@ -37,7 +37,7 @@ func (p *publisher) resolveDoubts(last uint64) {
 	}
 	p.inDoubt = nil
 	if len(out) > 0 {
-		p.send(out)
+		p.send(nil, out)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/base/reserved"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
@@ -36,20 +37,17 @@ type publisher struct {
 	fast      *batch.FastSet
 	gate      refusalGate
 	outages   outageKeeper
-	backoff   inlineBackoff
 	retries   intake.Retries
 	handled   atomic.Int64 // messages of the inbox that are submitted to the engine, or need not be
 	ingesting atomic.Int64 // messages that the ingest transforms have got, until they are handled
 	// ingestAbandoned says that those messages have been counted as dropped.
 	ingestAbandoned atomic.Bool
 
-	// Owned by the goroutine that drains the stream's inbox: the service goroutine, or a client's during an inline
-	// publish.
-	batch   *engine.Batch // validated and not submitted; nil if empty
-	chains  intake.Chains
-	ingest  ingestQueue
-	traffic trafficStats
-	taken   int64 // messages of the inbox that handled does not count yet
+	// Owned by the goroutine that drains the stream's inbox.
+	batch  *engine.Batch // validated and not submitted; nil if empty
+	chains intake.Chains
+	ingest ingestQueue
+	taken  int64 // messages of the inbox that handled does not count yet
 
 	// Owned by the goroutine on which the engine reports commits.
 	out      []broker.Outgoing
@@ -107,7 +105,6 @@ func (p *publisher) isFutileRetry(reply, block []byte) bool {
 // add validates a published message and copies it into the write batch. A rejected message goes through the engine too,
 // so that all publish acks stay in order. rejection, if not nil, rejects it unconditionally.
 func (p *publisher) add(m *broker.Message, rejection error) {
-	p.traffic.notePublish(m.Connection)
 	config := p.stream.config.Load()
 	reply := batch.JoinImportedReply(m.Reply, m.Header())
 	fast := batch.IsFast(reply)
@@ -143,6 +140,7 @@ func (p *publisher) add(m *broker.Message, rejection error) {
 func (p *publisher) prepareBatch(dependsOnEarlier bool) {
 	if dependsOnEarlier {
 		p.submit()
+		p.stream.turn().End()
 		p.window.Wait()
 	}
 	if p.batch == nil {
@@ -176,14 +174,27 @@ func (p *publisher) addToAtomic(c *api.StreamConfig, parts []engine.Message, h *
 // drained runs when the inbox has no more messages for now.
 func (p *publisher) drained() {
 	p.runIngest()
-	if p.batch != nil && p.canCommitInline() {
-		p.commitInline(func() {})
-	} else {
-		p.submit()
-	}
+	p.submitInTurn()
 	p.handled.Add(p.taken)
 	p.taken = 0
 	p.ingesting.Store(0)
+}
+
+// submitInTurn is submit for the end of the inbox's messages, after which the goroutine is free to commit them.
+func (p *publisher) submitInTurn() {
+	t := p.stream.turn()
+	if p.batch == nil || t == nil {
+		p.submit()
+		return
+	}
+	switch {
+	case !p.window.Fits(intake.Size(p.batch)):
+		t.End()
+	case p.stream.Config().AllowCounter: // their totals may have to be read
+		t.Leave()
+	}
+	p.batch.Turn = t
+	p.submit()
 }
 
 // submit hands the write batch to the engine, if there is one.
@@ -237,7 +248,7 @@ func (p *publisher) decline(b *engine.Batch) {
 		}
 	}
 	if len(out) > 0 && p.gate.allows() {
-		p.send(out)
+		p.send(nil, out)
 	} else {
 		out = slices.DeleteFunc(out, p.hasReceiver)
 	}
@@ -253,12 +264,12 @@ func (p *publisher) hasReceiver(response broker.Outgoing) bool {
 	return p.stream.Broker.Interested(p.stream.Account, string(batch.ResponseSubject(response.Subject)))
 }
 
-// send sends responses and republished messages.
-func (p *publisher) send(out []broker.Outgoing) {
+// send sends responses and republished messages. t is the caller's turn, or nil.
+func (p *publisher) send(t *runqueue.Turn, out []broker.Outgoing) {
 	for i := range out {
 		out[i].Subject = batch.ResponseSubject(out[i].Subject)
 	}
-	p.stream.Send(p.stream.service, out)
+	p.stream.SendIn(t, p.stream.service, out)
 }
 
 // abandonIngest counts the messages that a transform still has and that the stream would decline. The process may end
@@ -303,7 +314,7 @@ func (p *publisher) committed(batches []*engine.Batch) {
 		}
 	}
 	if len(p.out) > 0 {
-		p.send(p.out)
+		p.send(batches[0].Turn, p.out)
 	}
 	for _, r := range p.refusals {
 		if !p.out[r.index].Reached { // as behind a stream import, which carries no response back

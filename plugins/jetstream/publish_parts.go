@@ -64,7 +64,6 @@ func (p *publisher) addIngested(q *queuedPublish, original *transform.Message, p
 
 // addParts is add for the parts of a split message. They are stored together, and get one publish ack.
 func (p *publisher) addParts(parts []transform.Message, reply []byte) {
-	p.traffic.notePublish(0)
 	config := p.stream.config.Load()
 	reply = batch.JoinImportedReply(reply, parts[0].Header)
 	fast := batch.IsFast(reply)

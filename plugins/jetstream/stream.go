@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/netio/outbox"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/counter"
@@ -107,14 +108,12 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 			Body:   s.publisher.acks.AppendError(nil, api.ErrStreamTooManyRequests),
 		},
 	}
-	if inlinePublish {
-		options.Suits, options.Now = s.publisher.canPublishInline, s.publisher.publishInline
-	}
 	if s.service, err = js.Broker.NewService(options); err != nil {
 		return nil, fmt.Errorf("starting stream %q: %w", config.Name, err)
 	}
 	contract.ServiceOf(s.service).TakeBundles(tagPublish, tagBundle)
 	contract.ServiceOf(s.service).SendForOthers()
+	contract.ServiceOf(s.service).RunInTurns()
 	contract.ServiceOf(s.service).RefuseOnlyIf(s.publisher.gate.allowsOverflow)
 	s.consumers = consumer.NewSet(consumer.Options{
 		Env: s.Stream, Stream: s, Service: s.service,
@@ -133,6 +132,9 @@ func (s *stream) Config() *api.StreamConfig { return s.config.Load().StreamConfi
 
 // inbox returns the queue of the stream's service.
 func (s *stream) inbox() *outbox.Outbox { return contract.ServiceOf(s.service).Inbox() }
+
+// turn returns the turn in which the inbox is being drained, or nil. Only the goroutine that drains it may call it.
+func (s *stream) turn() *runqueue.Turn { return contract.ServiceOf(s.service).Turn() }
 
 // Engine returns the engine's stream.
 func (s *stream) Engine() *engine.Stream { return s.engine }
@@ -179,7 +181,7 @@ func (s *stream) stopDirectGets() {
 	}
 }
 
-// handle routes one message of the stream's inbox. It runs on the service goroutine.
+// handle routes one message of the stream's inbox. Its calls do not overlap.
 func (s *stream) handle(m *broker.Message) {
 	s.publisher.taken++
 	if m.Tag == tagPublish {
@@ -190,7 +192,6 @@ func (s *stream) handle(m *broker.Message) {
 		s.publisher.handleBundle(m)
 		return
 	}
-	s.publisher.traffic.noteConsumer()
 	s.consumers.Handle(m)
 }
 

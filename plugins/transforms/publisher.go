@@ -109,7 +109,7 @@ func (p *publisher) send(service *broker.Service, key queueKey, messages []trans
 	for i, m := range messages {
 		batch[i] = broker.Outgoing{Subject: m.Subject, Header: m.Header, Body: m.Payload}
 	}
-	err := contract.ServiceOf(service).SendAndWait(new(pipeline.WaitPolicy), key.account, batch)
+	err := contract.ServiceOf(service).SendAndWait(nil, new(pipeline.WaitPolicy), key.account, batch)
 	if err != nil {
 		p.lose(key.account, len(batch), "the account cannot be reached", err)
 	}

@@ -29,5 +29,5 @@ func (g Generation) Delegate(account string) runner.Delegate {
 
 // Send is [Service.SendAndWait] through the generation's later hooks.
 func (g Generation) Send(s *broker.Service, p *pipeline.WaitPolicy, account string, batch []broker.Outgoing) error {
-	return ServiceOf(s).waitingSender().SendAndWait(p, g.held, account, batch)
+	return ServiceOf(s).receiver().SendAndWait(nil, p, g.held, account, batch)
 }

@@ -5,6 +5,7 @@ import (
 	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/core/delivery/pipeline"
 	"github.com/trellismq/trellis/core/netio/outbox"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 )
 
 // Service is the part of a [broker.Service] that only built-in modules may use. Set its options before the service
@@ -43,17 +44,33 @@ func (s Service) NeedsIngest() bool { return s.target.NeedsIngest() }
 // is nil. It reports false if the stream has been closed.
 func (s Service) AcquireIngest() (p *pipeline.Pipeline, open bool) { return s.target.AcquireIngest() }
 
-// waitingSender is the receiver behind the target of a [broker.Service].
-type waitingSender interface {
-	SendAndWait(p *pipeline.WaitPolicy, g *delivery.Generation, account string, batch []broker.Outgoing) error
+// RunInTurns lets the service handle light input on the goroutine of its sender, after that has finished its read. The
+// service may block there, but should hand [Service.Turn] over first. See package runqueue.
+func (s Service) RunInTurns() { s.receiver().RunInTurns() }
+
+// Turn returns the turn in which the service handles its messages, or nil. Only Handle and Drained may call it.
+func (s Service) Turn() *runqueue.Turn { return s.target.Outbox().Turn() }
+
+// receiver is what stands behind the target of a [broker.Service].
+type receiver interface {
+	RunInTurns()
+	SendIn(t *runqueue.Turn, account string, batch []broker.Outgoing) error
+	SendAndWait(
+		t *runqueue.Turn, p *pipeline.WaitPolicy, g *delivery.Generation, account string, batch []broker.Outgoing,
+	) error
 }
 
-func (s Service) waitingSender() waitingSender { return s.target.Service().(waitingSender) }
+func (s Service) receiver() receiver { return s.target.Service().(receiver) }
 
-// SendAndWait is [broker.Service.Send] for a goroutine that may block. It returns when the messages have passed their
-// egress hooks, and the service's other senders go on meanwhile.
-func (s Service) SendAndWait(p *pipeline.WaitPolicy, account string, batch []broker.Outgoing) error {
-	return s.waitingSender().SendAndWait(p, nil, account, batch)
+// SendIn is [broker.Service.Send] for a caller that runs in a turn, which may be nil. Small writes wait for its end.
+func (s Service) SendIn(t *runqueue.Turn, account string, batch []broker.Outgoing) error {
+	return s.receiver().SendIn(t, account, batch)
+}
+
+// SendAndWait is SendIn for a goroutine that may block. It returns when the messages have passed their egress hooks,
+// and the service's other senders go on meanwhile.
+func (s Service) SendAndWait(t *runqueue.Turn, p *pipeline.WaitPolicy, account string, batch []broker.Outgoing) error {
+	return s.receiver().SendAndWait(t, p, nil, account, batch)
 }
 
 // privateSender is the receiver behind the target of a [broker.Service].

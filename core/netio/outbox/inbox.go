@@ -26,6 +26,7 @@ type inboxState struct {
 	turn    chan struct{} // held by the first of the waiting senders; the others queue for it
 	waiters atomic.Int32
 	pace    pace
+	turns   turnState
 
 	// Outbox.mu guards these.
 	progress chan struct{} // non-nil while a sender waits; closed when bytes are written

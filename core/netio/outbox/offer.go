@@ -13,11 +13,20 @@ const maxSlack = 2 << 20
 
 var takesBuffers = fastpath.Enabled("buffer-handover")
 
-// Offer is a sender's buffer that an inbox may queue as it is. That saves two copies of a large message: one into the
-// chunks, and one that joins its pieces for the receiver.
+// Offer is what a sender can give an inbox besides its output.
 type Offer struct {
-	Buffer *buffer.Buffer // may be nil
-	Taken  bool           // the sender must not use the buffer or its bytes again
+	// Buffer may be queued as it is. That saves two copies of a large message: one into the chunks, and one that joins
+	// its pieces for the receiver. It may be nil.
+	Buffer *buffer.Buffer
+	Taken  bool   // the sender must not use the buffer or its bytes again
+	Lender Lender // may be nil
+}
+
+func (offer *Offer) lender() Lender {
+	if offer == nil {
+		return nil
+	}
+	return offer.Lender
 }
 
 // takeLocked queues the offered buffer if b is its content, and reports whether it did. The offer may be nil.

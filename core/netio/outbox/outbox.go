@@ -145,7 +145,7 @@ func (o *Outbox) sendAndUnlock(bufs [][]byte, n Traffic, offer *Offer, allowance
 	if rest := Skip(bufs, taken); len(rest) > 0 {
 		written := n.Messages * int64(taken) / int64(taken+Size(rest)) // assumes equal sizes
 		o.prependLocked(rest, n.Messages-written, offer)
-		o.handOffLocked()
+		o.handOffLocked(offer.lender())
 	} else {
 		o.drainInlineLocked()
 	}
@@ -167,7 +167,7 @@ func (o *Outbox) Post(b []byte) {
 	}
 	o.mu.writing = true
 	o.appendLocked([][]byte{b}, 0, nil)
-	o.handOffLocked()
+	o.handOffLocked(nil)
 	o.mu.Unlock()
 }
 
@@ -244,7 +244,7 @@ func (o *Outbox) TryAcquire() bool {
 func (o *Outbox) Release() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.handOffLocked()
+	o.handOffLocked(nil)
 }
 
 // Count adds messages that reached the receiver without passing the outbox.

@@ -21,13 +21,18 @@ func (o *Outbox) drainInlineLocked() {
 			break
 		}
 	}
-	o.handOffLocked()
+	o.handOffLocked(nil)
 }
 
-// handOffLocked ends the caller's ownership of the transport, and starts the writer goroutine if bytes remain.
-func (o *Outbox) handOffLocked() {
+// handOffLocked ends the caller's ownership of the transport, and starts the writer goroutine if bytes remain. lender
+// may be nil.
+func (o *Outbox) handOffLocked(lender Lender) {
 	if len(o.mu.queue) == 0 || o.mu.discard {
 		o.endWritingLocked()
+		return
+	}
+	if o.takesTurnLocked() {
+		o.startInTurnLocked(lender)
 		return
 	}
 	if o.limits.Deadline > 0 {

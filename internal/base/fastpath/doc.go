@@ -21,9 +21,7 @@
 //	fanout-runs              consecutive messages, many subscribers    framing per subscriber
 //	buffer-handover          over 64 KiB for a service                 a copy into its inbox
 //	inline-rewrite           a transform only renames, by subject      the ingress queue
-//	inline-publish           a sole publisher waits for each ack       the stream's goroutine
-//	inline-service-commit    up to 48 KiB, empty inbox                 an asynchronous append
-//	inline-commit            either of those, and an idle store        the store's goroutine
+//	run-to-completion        16 KiB or one message for a stream        a goroutine for each step
 //	inline-direct-get        last message of a literal subject         the service's goroutine
 //	literal-last-lookup      the same                                  a compiled filter
 //	value-cache              the value was read recently               a read from the store
@@ -37,9 +35,8 @@
 //	sqlite-wal-prefill       SQLite syncs every commit                 the log grows
 //	sql-array-insert         PostgreSQL                                multi-row VALUES
 //	usual-rmsg               RMSG or LMSG, no queues or headers        the general parser
-//	stan-inline-publish      a lone synchronous publisher              the service's goroutine
 //	stan-deliver-from-batch  a subscription is caught up               a read of the store
 //
-// The inline publish and commit pause while the store is slow: after two commits above 5 ms, or one above 25 ms.
+// A stream stops running to completion for a second if it has held up its senders for over 4 ms twice in 100 turns.
 // An inline get reads no store that may be on another machine, or whose last two reads took a millisecond each.
 package fastpath

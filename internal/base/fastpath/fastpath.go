@@ -12,7 +12,7 @@ const Variable = "TRELLIS_DISABLE_FAST_PATHS"
 // Enabled reports whether the named fast path is in use. Callers keep the result in a package variable, so that the
 // check costs one load:
 //
-//	var inlineCommit = fastpath.Enabled("inline-commit")
+//	var tailCache = fastpath.Enabled("tail-cache")
 func Enabled(name string) bool {
 	return !disables(os.Getenv(Variable), name)
 }

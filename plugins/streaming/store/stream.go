@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streaming/internal/registry"
 	"github.com/trellismq/trellis/plugins/streaming/limits"
 	"github.com/trellismq/trellis/plugins/streams/engine"
@@ -101,10 +102,10 @@ type Settler interface{ Settled(*engine.Batch) }
 
 type frontend struct{ onFailure func(error) }
 
-func (frontend) Admit(_, _ int64) error            { return nil }
-func (frontend) Shrunk(int64)                      {}
-func (frontend) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
-func (frontend) Ready(*engine.Consumer)            {}
+func (frontend) Admit(_, _ int64) error                 { return nil }
+func (frontend) Shrunk(int64)                           {}
+func (frontend) Marker(_, _ []byte) ([]byte, bool)      { return nil, false }
+func (frontend) Ready(*engine.Consumer, *runqueue.Turn) {}
 
 func (frontend) Settled(batches []*engine.Batch) {
 	for _, b := range batches {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/dedup"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/index"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/timeline"
@@ -20,34 +19,9 @@ import (
 func (s *Stream) Append(b *Batch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.turn = b.Turn
 	(&appender{stream: s}).appendBatch(b)
-}
-
-var inlineCommit = fastpath.Enabled("inline-commit")
-
-// AppendInline is Append for a caller that would wait for the result anyway. If the store is idle, the write and
-// Frontend.Settled run on the calling goroutine, which saves two wake-ups. It calls release as soon as others may
-// append. The batch has usually, but not always, completed when AppendInline returns.
-func (s *Stream) AppendInline(b *Batch, release func()) {
-	if !inlineCommit {
-		s.Append(b)
-		release()
-		return
-	}
-	w := &s.writer
-	var commit func()
-	w.queue.Inline(func() {
-		s.mu.Lock()
-		w.offerInline = true
-		(&appender{stream: s}).appendBatch(b)
-		commit = w.inlineCommit
-		w.offerInline, w.inlineCommit = false, nil
-		s.mu.Unlock()
-		release()
-	})
-	if commit != nil {
-		w.queue.Inline(commit)
-	}
+	s.turn = nil
 }
 
 // Preview reports what Append would do with m now, and changes nothing. err is why it would be rejected; wanted is

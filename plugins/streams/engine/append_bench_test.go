@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 )
 
@@ -13,13 +14,17 @@ func BenchmarkAppend(b *testing.B) {
 		b.Run(fmt.Sprint("batch=", size), func(b *testing.B) {
 			h := newFixture(b, "memory", engine.Settings{MaxMessages: 10_000})
 			batch, subject, body := new(engine.Batch), []byte("orders.new"), make([]byte, 128)
+			var watchdog runqueue.Watchdog
 			b.ReportAllocs()
 			b.ResetTimer()
 			for n := 0; n < b.N; n += size {
 				for range size {
 					batch.Add(subject, nil, body, nil)
 				}
-				h.stream.AppendInline(batch, func() {})
+				turn := watchdog.Begin()
+				batch.Turn = turn
+				h.stream.Append(batch)
+				turn.Run(nil)
 				batch = <-h.frontend.settled
 				batch.Reset()
 			}

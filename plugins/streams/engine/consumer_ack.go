@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/ackstate"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/seqset"
 )
@@ -20,6 +21,7 @@ type Acknowledgement struct {
 	Reason   string        // Term: the client's reason
 	// Uncounted makes a Nak take its Attempt back, which then does not count as a delivery. Delay does not apply.
 	Uncounted bool
+	Turn      *runqueue.Turn // of the caller, or nil; the commit for a confirmation runs in it
 }
 
 // AckKind is the type of an acknowledgement.
@@ -66,7 +68,9 @@ func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult
 	r := c.answerLocked(&a)
 	c.propagateLocked()
 	if durable != nil && !r.Ahead {
+		s.turn = a.Turn
 		s.writer.confirmLocked(durable)
+		s.turn = nil
 	}
 	if durable == nil && r.Effective && a.Kind != Progress {
 		s.writer.notePlainAckLocked()

@@ -63,7 +63,7 @@ func (k *cursor) stopWaitingLocked() {
 func (k *cursor) notifyLocked() {
 	if k.waiting {
 		k.stopWaitingLocked()
-		k.consumer.stream.frontend.Ready(k.consumer)
+		k.consumer.stream.frontend.Ready(k.consumer, k.consumer.stream.turn)
 	}
 }
 

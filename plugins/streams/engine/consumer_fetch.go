@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/commit"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/index"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -30,6 +31,8 @@ type Page struct {
 	// Pipelined is set by a caller that waits for [Page.Commit] itself. It may fetch into other pages meanwhile, which
 	// it must send in the order of their fetches. It is not for consumers with AckNone.
 	Pipelined bool
+	// Turn is that of the caller, or nil. Fetch ends it before it reads from the store or waits for a commit.
+	Turn *runqueue.Turn
 
 	held   bool          // Release has work to do
 	commit commit.Waiter // the deliveries must not be sent before this commit
@@ -65,6 +68,7 @@ func (c *Consumer) Fetch(ctx context.Context, limit int, p *Page) error {
 	if p.commit.Committed() || p.Pipelined {
 		return nil
 	}
+	p.Turn.End()
 	if err := p.commit.Wait(ctx, &c.stream.store); err != nil {
 		p.Deliveries, p.More = p.Deliveries[:0], false
 		return fmt.Errorf("consumer %q: %w", c.name, err)
@@ -80,6 +84,7 @@ func (c *Consumer) fill(ctx context.Context, limit int, p *Page) error {
 		if done, err := f.plan(); done || err != nil {
 			return err
 		}
+		p.Turn.End()
 		if f.selective {
 			selective := selectiveFetch{fetch: f}
 			if err := selective.run(ctx); err != nil && len(p.Deliveries) == 0 {

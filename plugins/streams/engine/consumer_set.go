@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/index"
 )
 
@@ -92,13 +93,14 @@ func (cs *consumerSet) removeLocked(c *Consumer) {
 func (cs *consumerSet) listening() bool { return cs.waiting.Load() > 0 || cs.live.Load() > 0 }
 
 // announce notifies the waiting consumers of the newly committed messages above after and up to last.
-func (cs *consumerSet) announce(after, last uint64) {
+func (cs *consumerSet) announce(after, last uint64, t *runqueue.Turn) {
 	if !cs.listening() || after == last {
 		return
 	}
 	s := cs.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.turn = t
 	for c := range cs.retaining {
 		if c.live.retained[0].Seq <= last {
 			c.cursor.notifyLocked()
@@ -117,6 +119,7 @@ func (cs *consumerSet) announce(after, last uint64) {
 		})
 	}
 	cs.announced = last
+	s.turn = nil
 }
 
 // untracked is the tracking bound of a consumer that no removal concerns.

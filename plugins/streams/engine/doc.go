@@ -59,8 +59,8 @@
 //
 //   - Key-value reads are cached here, by sequence, which serves every driver and needs no invalidation. The cache
 //     holds 4 MiB per stream and 32 MiB in all, for ten seconds, unencrypted; a secure delete clears it.
-//   - An idle stream commits inline. In exchange, a consumer's first request after 256 publishes without one may wait
-//     for the commit in progress.
+//   - A batch with a turn is committed, settled and announced in that turn, if the store is idle. The store's recent
+//     batch time says whether the commit will wait, so no driver has to declare it.
 //   - A source's position is stored in the batch that holds the copies. Headers alone would not do, since a drained
 //     work queue has no copies left. One number suffices because nothing is stored after a refused copy.
 //   - A move copies while the stream serves, then locks it briefly for the remainder. The catalogue entry is the commit

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file"
@@ -41,10 +42,10 @@ func (f *frontend) Settled(batches []*engine.Batch) {
 		f.settled <- b
 	}
 }
-func (*frontend) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
-func (*frontend) Shrunk(int64)                      {}
-func (*frontend) Ready(*engine.Consumer)            {}
-func (*frontend) Happened(engine.Event)             {}
+func (*frontend) Marker(_, _ []byte) ([]byte, bool)      { return nil, false }
+func (*frontend) Shrunk(int64)                           {}
+func (*frontend) Ready(*engine.Consumer, *runqueue.Turn) {}
+func (*frontend) Happened(engine.Event)                  {}
 
 // publish appends a message and waits for it.
 func (f *frontend) publish(t testing.TB, s *engine.Stream, subject, body string) uint64 {

@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/kit/enginetest"
@@ -27,8 +28,8 @@ func newEventFrontend() *eventFrontend {
 	return &eventFrontend{newFrontend(), make(chan *engine.Consumer, 1000), make(chan engine.Event, 1000)}
 }
 
-func (f *eventFrontend) Ready(c *engine.Consumer) { f.ready <- c }
-func (f *eventFrontend) Happened(e engine.Event)  { f.events <- e }
+func (f *eventFrontend) Ready(c *engine.Consumer, _ *runqueue.Turn) { f.ready <- c }
+func (f *eventFrontend) Happened(e engine.Event)                    { f.events <- e }
 
 // fixture is an engine with one stream on one store, and a clock that only tests move.
 type fixture struct {

@@ -1,5 +1,9 @@
 package engine
 
+import (
+	"github.com/trellismq/trellis/internal/base/runqueue"
+)
+
 // Frontend is the protocol layer of one stream. Admit, Shrunk, Marker and Ready are called with the stream locked:
 // they must be quick and must not call the stream. The other methods are called by one goroutine at a time.
 type Frontend interface {
@@ -10,13 +14,13 @@ type Frontend interface {
 	// calls Admit, also reports increases.
 	Shrunk(held int64)
 	// Settled hands completed batches back, in the order of Append. Their stored messages are durable, unless
-	// Settings.Deferred is set. It may run on the goroutine of AppendInline, and may itself call Append.
+	// Settings.Deferred is set. It may run in the turn of Append, and may itself call Append.
 	Settled(batches []*Batch)
 	// Marker returns the header of the delete marker for an expired message that was the last of its subject, or false
 	// if there should be none.
 	Marker(subject, header []byte) (marker []byte, ok bool)
-	// Ready reports that a consumer which was waiting may have messages to fetch.
-	Ready(c *Consumer)
+	// Ready reports that a consumer which was waiting may have messages to fetch. t is the caller's turn, or nil.
+	Ready(c *Consumer, t *runqueue.Turn)
 	// Happened reports an event, after the change that caused it is committed.
 	Happened(e Event)
 }

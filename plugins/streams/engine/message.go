@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/index"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -144,7 +145,11 @@ type Batch struct {
 	Messages []Message
 	// Whole makes the batch atomic: either all messages are stored or none. On failure the last message has the reason
 	// and the others ErrChain. Seq, Time, Chain and Bookmark of the messages are ignored.
-	Whole  bool
+	Whole bool
+	// Turn is that of the caller of Append, or nil. The commit and all that follows run in it if they can. During
+	// Frontend.Settled it is the turn of that call.
+	Turn *runqueue.Turn
+
 	free   []byte // the unused end of memory
 	memory []byte
 }
@@ -187,6 +192,7 @@ const maxReusedBatchBytes = 1 << 20
 func (b *Batch) Reset() {
 	clear(b.Messages)
 	b.Messages, b.Whole = b.Messages[:0], false
+	b.Turn = nil
 	if len(b.memory) > maxReusedBatchBytes {
 		b.memory = nil
 	}

@@ -3,7 +3,9 @@ package engine
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/storeio"
@@ -32,6 +34,8 @@ type Session struct {
 	storage.Store
 	Opening     storage.Opening
 	Description storage.Description
+	// BatchTime, if set, returns how long the store has lately taken for a batch. Without it, all commits may wait.
+	BatchTime func() time.Duration
 }
 
 // numbered returns the session, ready for its first batch.
@@ -56,7 +60,8 @@ type streamStore struct {
 	removeGate func()         // nil until the stream has had a gate
 	limits     storage.Limits
 	gauge      storage.Gauge
-	batchBytes int // a write batch holds at most this many bytes of messages, or a single larger one
+	batchBytes int                  // a write batch holds at most this many bytes of messages, or a single larger one
+	batchTime  func() time.Duration // see Session.BatchTime; never nil
 }
 
 // open starts the session of a new or recovered stream. If the store is read-only, the stream begins stopped.
@@ -84,6 +89,10 @@ func (st *streamStore) describe(e *Engine, name string, session *Session) {
 	st.erases = session.Description.Capabilities&storage.Erases != 0
 	st.remote = session.Opening.Remote != nil
 	st.objects = session.Opening.Remote
+	st.batchTime = session.BatchTime
+	if st.batchTime == nil {
+		st.batchTime = func() time.Duration { return math.MaxInt64 }
+	}
 	st.batchBytes = maxBatchBytes
 	for _, limit := range [...]int{st.limits.Batch / 2, session.Opening.BatchBytes} {
 		if limit > 0 {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/seqset"
 )
@@ -30,9 +31,10 @@ type Stream struct {
 
 	// mu guards the fields below, including those of the components, unless their comments say otherwise.
 	mu       sync.Mutex
-	contents       // includes uncommitted changes
-	stopped  error // if not nil, the stream refuses all changes with this error
-	sealed   bool  // acts like Settings.Sealed, but is not stored; never reset
+	contents                // includes uncommitted changes
+	stopped  error          // if not nil, the stream refuses all changes with this error
+	sealed   bool           // acts like Settings.Sealed, but is not stored; never reset
+	turn     *runqueue.Turn // of the goroutine that holds mu, if that can run what follows from its call; else nil
 
 	clock     streamClock // tells the stream time
 	store     streamStore // the store that holds the stream now

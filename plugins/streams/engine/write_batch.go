@@ -61,7 +61,7 @@ func newWriteBatch(s *Stream) *writeBatch {
 	if !ok {
 		wb = new(writeBatch)
 		wb.done = func(err error) { wb.stream.writer.queue.Finish(&wb.entry, err) }
-		wb.lend = func(commit func()) { wb.stream.writer.inlineCommit = commit }
+		wb.lend = func(commit func()) { wb.stream.writer.commitInTurnLocked(wb.entry.Turn, commit) }
 	}
 	wb.stream, wb.entry.Batch = s, wb
 	return wb

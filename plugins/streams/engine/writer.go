@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/commit"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/streams/engine/internal/storeio"
@@ -29,11 +30,6 @@ type writer struct {
 
 	flushTimer  clock.Timer // see flushLaterLocked
 	flushQueued bool        // see flushSoonLocked
-
-	// While offerInline is set, batches offer the store the submitting goroutine. If it accepts, inlineCommit is the
-	// function to run on that goroutine.
-	offerInline  bool
-	inlineCommit func()
 }
 
 // commitGroup is a run of write batches that complete together.
@@ -90,6 +86,7 @@ func (w *writer) submitLocked() {
 	}
 	w.submitted = s.state
 	wb.entry.State, wb.entry.Rejected = s.state, s.stopped
+	wb.entry.Turn = s.turn
 	w.serial = w.queue.Push(&wb.entry)
 	if s.stopped == nil {
 		w.lastAccepted = w.serial
@@ -104,7 +101,7 @@ func (w *writer) submitLocked() {
 		s.replica.proposeLocked(wb)
 	case len(w.backlog) > 0:
 		w.backlog = append(w.backlog, wb)
-	case !w.sendLocked(wb, w.offerInline):
+	case !w.sendLocked(wb):
 		w.backlog = append(w.backlog, wb)
 		s.engine.tasks.Go(w.drainBacklog)
 	}
@@ -155,8 +152,8 @@ func (w *writer) addDerivedLocked(wb *writeBatch) (snapshotFollows bool) {
 }
 
 // sendLocked passes a batch to the store. It returns false if the store is busy.
-func (w *writer) sendLocked(wb *writeBatch, offerInline bool) bool {
-	if wb.batch.Lend = nil; offerInline {
+func (w *writer) sendLocked(wb *writeBatch) bool {
+	if wb.entry.Turn != nil {
 		wb.batch.Lend = wb.lend
 	}
 	err := w.stream.store.Send(&wb.batch, wb.done)
@@ -169,12 +166,27 @@ func (w *writer) sendLocked(wb *writeBatch, offerInline bool) bool {
 	return true
 }
 
+// quickCommit is the longest commit that is no wait: it takes about as long as a write to the page cache can.
+const quickCommit = 50 * time.Microsecond
+
+// commitInTurnLocked runs a commit that the store has left to the submitter. If that is going to wait, as for a sync,
+// the turn is handed over first. The goroutine that ends the wait then still does the rest.
+func (w *writer) commitInTurnLocked(t *runqueue.Turn, commit func()) {
+	batchTime := w.stream.store.batchTime
+	t.Go(func(t *runqueue.Turn) {
+		if batchTime() > quickCommit {
+			t.Leave()
+		}
+		commit()
+	})
+}
+
 // drainBacklog sends the batches that found the store busy.
 func (w *writer) drainBacklog() {
 	for s, drained := w.stream, false; !drained; {
 		_ = s.store.Sync(s.engine.ctx) // makes room; if the store has failed, the next Send reports it
 		s.mu.Lock()
-		for len(w.backlog) > 0 && w.sendLocked(w.backlog[0], false) {
+		for len(w.backlog) > 0 && w.sendLocked(w.backlog[0]) {
 			w.backlog[0] = nil
 			w.backlog = w.backlog[1:]
 		}
@@ -207,6 +219,9 @@ func (w *writer) complete(group commitGroup) {
 		}
 		appends = append(appends, e.Batch.appends...)
 	}
+	for _, b := range appends {
+		b.Turn = group.Turn
+	}
 	if len(appends) > 0 {
 		s.frontend.Settled(appends)
 	}
@@ -216,7 +231,7 @@ func (w *writer) complete(group commitGroup) {
 		}
 		e.Batch.recycle()
 	}
-	s.consumers.announce(group.Before.Last, group.After.Last)
+	s.consumers.announce(group.Before.Last, group.After.Last, group.Turn)
 	if group.Failed {
 		s.recovery.stop()
 	}
@@ -281,18 +296,25 @@ func (w *writer) submitLazilyLocked() {
 	}
 }
 
-// flushSoonLocked submits the changes from another goroutine, so that a burst of small changes shares one batch.
+// flushSoonLocked submits the changes from another task, so that a burst of small changes shares one batch.
 func (w *writer) flushSoonLocked() {
 	if w.flushQueued {
 		return
 	}
 	w.flushQueued = true
-	w.stream.engine.tasks.Go(func() {
-		w.stream.mu.Lock()
-		defer w.stream.mu.Unlock()
-		w.flushQueued = false
-		w.submitLocked()
-	})
+	if !w.stream.turn.Post(w.flushInTurn) {
+		w.stream.engine.tasks.Go(func() { w.flushInTurn(nil) })
+	}
+}
+
+func (w *writer) flushInTurn(t *runqueue.Turn) {
+	s := w.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w.flushQueued = false
+	s.turn = t
+	w.submitLocked()
+	s.turn = nil
 }
 
 // confirmLocked calls done when all changes so far are durable.

@@ -297,6 +297,13 @@ const (
 	batchTimeWeight = 8
 )
 
+// BatchTime returns a moving average of the driver's time for a batch, or 0 before the first.
+func (s *Store) BatchTime() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.batchTime
+}
+
 func (s *Store) recordBatchTimeLocked(took time.Duration) {
 	if s.batchTime == 0 {
 		s.batchTime = took

@@ -42,7 +42,9 @@ func (s storeSet) Open(_ context.Context, name string) (engine.Session, error) {
 		return engine.Session{}, &NoStoreError{Store: name, Locked: s.Locked(name)}
 	}
 	session, opening := chosen.Session()
-	return engine.Session{Store: session, Opening: opening, Description: chosen.Description()}, nil
+	return engine.Session{
+		Store: session, Opening: opening, Description: chosen.Description(), BatchTime: chosen.BatchTime,
+	}, nil
 }
 
 // Names implements engine.Stores.

@@ -58,7 +58,9 @@ func (s Shelf) Open(_ context.Context, name string) (engine.Session, error) {
 		return engine.Session{}, fmt.Errorf("there is no store %q", name)
 	}
 	session, opening := s[name].Session()
-	return engine.Session{Store: session, Opening: opening, Description: s[name].Description()}, nil
+	return engine.Session{
+		Store: session, Opening: opening, Description: s[name].Description(), BatchTime: s[name].BatchTime,
+	}, nil
 }
 
 // Names implements engine.Stores.

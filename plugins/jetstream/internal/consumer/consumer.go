@@ -75,6 +75,7 @@ type Consumer struct {
 	buffer       *budget.Buffer     // covers the messages in out that were read from the store
 	awaitsBuffer bool               // the current step has joined the queue for it
 	selector     *selector.Selector // nil unless it has a filter, a transform or order per key
+	hasBacklog   bool               // the stream had more messages after the last page
 	stalled      bool               // the log says that the selector does not work
 	deliveredAt  int64              // last delivery; 0 if none
 	commitTime   time.Duration      // how long the last page with deliveries took from its fetch to its commit

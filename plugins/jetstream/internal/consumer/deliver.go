@@ -175,6 +175,7 @@ func (c *Consumer) assignDeliveries(deliveries []engine.Delivery, now int64) (un
 
 // endPage schedules another step if the stream has more messages, and otherwise tells the clients that it has none.
 func (c *Consumer) endPage(page *engine.Page, now int64) {
+	c.hasBacklog = page.More
 	if !page.More {
 		c.demand.CaughtUp()
 		if c.selector != nil && c.selector.Keyed() && c.engine.HeldBackByBudget() {

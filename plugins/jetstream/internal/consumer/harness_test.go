@@ -23,6 +23,7 @@ import (
 	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
@@ -284,14 +285,14 @@ func (s *stream) reconfigure(change func(*api.StreamConfig)) {
 // frontend is the stream as the engine and the consumers see it.
 type frontend struct{ s *stream }
 
-func (frontend) Admit(_, _ int64) error            { return nil }
-func (frontend) Shrunk(int64)                      {}
-func (frontend) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
-func (frontend) MaxMessageSize() int64             { return 1 << 20 }
-func (f frontend) Ready(c *engine.Consumer)        { f.s.current.Load().Notify(c) }
-func (f frontend) Config() *api.StreamConfig       { return f.s.config.Load() }
-func (f frontend) Engine() *engine.Stream          { return f.s.stored }
-func (f frontend) MaxConsumers(int) int            { return f.Config().MaxConsumers }
+func (frontend) Admit(_, _ int64) error                       { return nil }
+func (frontend) Shrunk(int64)                                 {}
+func (frontend) Marker(_, _ []byte) ([]byte, bool)            { return nil, false }
+func (frontend) MaxMessageSize() int64                        { return 1 << 20 }
+func (f frontend) Ready(c *engine.Consumer, t *runqueue.Turn) { f.s.current.Load().Notify(c, t) }
+func (f frontend) Config() *api.StreamConfig                  { return f.s.config.Load() }
+func (f frontend) Engine() *engine.Stream                     { return f.s.stored }
+func (f frontend) MaxConsumers(int) int                       { return f.Config().MaxConsumers }
 
 func (f frontend) ConsumerTier(replicas int) (tier, limit int) {
 	return max(replicas, 1), f.s.tierLimit

@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/delivery/withheld"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/plugins/streams/engine"
@@ -30,7 +32,7 @@ const (
 const tagWithheld uint32 = 2
 
 // Handle processes a message that arrived on a subscription of the set. It and the handlers in this file run on the
-// stream's service goroutine.
+// goroutine that drains the stream's inbox.
 func (s *Set) Handle(m *broker.Message) {
 	if m.Tag == tagWithheld {
 		s.handleWithheld(m)
@@ -56,6 +58,9 @@ func (s *Set) Handle(m *broker.Message) {
 	}
 }
 
+// turn returns the turn in which Handle runs, or nil.
+func (s *Set) turn() *runqueue.Turn { return contract.ServiceOf(s.service).Turn() }
+
 // ackTime returns the time of the first acknowledgement in the service's current batch. Reading the clock for each
 // would take about a tenth of its cost.
 func (s *Set) ackTime() int64 {
@@ -78,6 +83,7 @@ func (c *Consumer) handleAck(m *broker.Message) {
 	kind, argument := wire.ParseAck(m.Body())
 	ack := acknowledgementOf(&metadata)
 	ack.Answered = len(m.Reply) > 0
+	ack.Turn = c.set.turn()
 	switch kind {
 	case wire.AckUnknown:
 		c.touch()
@@ -189,7 +195,7 @@ func (c *Consumer) handlePull(connection uint64, body, reply []byte, needsNewerA
 	}
 	r := &pullRequest{needsNewerAPI: needsNewerAPI, connection: connection, inbox: bytes.Clone(reply)}
 	r.options, r.err = api.ParsePullRequest(body)
-	c.postTask(r)
+	c.postTask(r, c.set.turn())
 }
 
 func (r *pullRequest) run(c *Consumer) {

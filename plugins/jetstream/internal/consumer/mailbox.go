@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/internal/base/stack"
 )
 
@@ -22,19 +23,22 @@ type mailbox struct {
 	running bool   // the goroutine exists
 	dirty   bool   // messages may have arrived, or a timer has fired
 	starved bool   // when the goroutine ended, clients wanted more messages than there were
+	// caughtUp says that the last step found no backlog, and ran no filter, transform or copy. So the next is short.
+	caughtUp bool
 
 	// changed, if not nil, is signalled by each new task and each reason for a step. A pipeline waits for it.
 	changed chan struct{}
 }
 
 // post runs a task on the consumer's goroutine, after those posted earlier. It does not wait.
-func (c *Consumer) post(f func()) { c.postTask(taskFunc(f)) }
+func (c *Consumer) post(f func()) { c.postTask(taskFunc(f), nil) }
 
-func (c *Consumer) postTask(t task) {
+// postTask is post for a caller whose turn, if it is not nil, may run the task.
+func (c *Consumer) postTask(work task, t *runqueue.Turn) {
 	c.mailbox.Lock()
 	defer c.mailbox.Unlock()
-	c.mailbox.tasks = append(c.mailbox.tasks, t)
-	c.startLocked()
+	c.mailbox.tasks = append(c.mailbox.tasks, work)
+	c.startLocked(t)
 }
 
 // call posts a task and waits until it has run.
@@ -48,12 +52,12 @@ func (c *Consumer) call(task func()) {
 }
 
 // notify signals that messages may be available. It starts the goroutine only if a client is waiting for them.
-func (c *Consumer) notify() {
+func (c *Consumer) notify(t *runqueue.Turn) {
 	c.mailbox.Lock()
 	defer c.mailbox.Unlock()
 	c.mailbox.dirty = true
 	if c.mailbox.starved || c.mailbox.running {
-		c.startLocked()
+		c.startLocked(t)
 	}
 }
 
@@ -62,14 +66,16 @@ func (c *Consumer) wake(time.Time) {
 	c.mailbox.Lock()
 	defer c.mailbox.Unlock()
 	c.mailbox.dirty = true
-	c.startLocked()
+	c.startLocked(nil)
 }
 
-// startLocked starts the goroutine, or tells it of the change.
-func (c *Consumer) startLocked() {
+// startLocked starts the goroutine, or tells it of the change. A consumer that has caught up runs in t instead.
+func (c *Consumer) startLocked(t *runqueue.Turn) {
 	if !c.mailbox.running {
 		c.mailbox.running = true
-		go c.run()
+		if !c.mailbox.caughtUp || !t.Post(c.runInTurn) {
+			go c.run()
+		}
 		return
 	}
 	select {
@@ -108,23 +114,57 @@ func (m *mailbox) pop() {
 func (c *Consumer) run() {
 	stack.Reserve()
 	c.out.Open()
-	box, starved := &c.mailbox, false
-	for {
-		box.Lock()
-		tasks := box.tasks
-		box.tasks, box.spare = box.spare[:0], tasks
-		if len(tasks) == 0 && !box.dirty {
-			c.out.Close()
-			box.running, box.starved = false, starved
-			box.Unlock()
-			return
-		}
-		box.dirty = false
-		box.Unlock()
-		for _, t := range tasks {
-			t.run(c)
-		}
-		clear(tasks)
-		starved = c.step(c.assignPipelined)
+	c.keepRunning()
+}
+
+func (c *Consumer) keepRunning() {
+	for more := true; more; {
+		starved := c.takeStep()
+		more = !c.tryRest(starved)
 	}
+}
+
+// runInTurn takes the place of the goroutine for one step, and starts that if more is to be done.
+func (c *Consumer) runInTurn(t *runqueue.Turn) {
+	c.out.Open()
+	c.out.Page.Turn = t
+	starved := c.takeStep()
+	c.out.Page.Turn = nil
+	if !c.tryRest(starved) {
+		go c.keepRunning()
+	}
+}
+
+// takeStep runs the tasks and then a step. It reports whether clients want more messages.
+func (c *Consumer) takeStep() (starved bool) {
+	box := &c.mailbox
+	box.Lock()
+	tasks := box.tasks
+	box.tasks, box.spare = box.spare[:0], tasks
+	box.dirty = false
+	box.Unlock()
+	for _, t := range tasks {
+		if _, isPull := t.(*pullRequest); !isPull { // it may wait for anything
+			c.out.Page.Turn.End()
+		}
+		t.run(c)
+	}
+	clear(tasks)
+	return c.step(c.assignPipelined)
+}
+
+// tryRest gives up the role of the consumer's goroutine, unless the mailbox has more work.
+func (c *Consumer) tryRest(starved bool) bool {
+	caughtUp := !c.hasBacklog && c.selector == nil && c.activeForwarder() == nil
+	box := &c.mailbox
+	box.Lock()
+	defer box.Unlock()
+	if len(box.tasks) > 0 || box.dirty {
+		return false
+	}
+	c.out.Close()
+	box.running = false
+	box.starved = starved
+	box.caughtUp = caughtUp
+	return true
 }

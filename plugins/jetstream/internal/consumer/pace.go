@@ -131,7 +131,7 @@ func (c *Consumer) sendAtPace() {
 }
 
 func (c *Consumer) sendAndWait() {
-	err := contract.ServiceOf(c.set.service).SendAndWait(&c.pace.sending, c.env.Account, c.out.Messages)
+	err := contract.ServiceOf(c.set.service).SendAndWait(c.out.Page.Turn, &c.pace.sending, c.env.Account, c.out.Messages)
 	if err != nil {
 		c.env.Log.Debug("Failed to send messages", "error", err)
 	}

@@ -57,6 +57,7 @@ func (c *Consumer) assignPipelined(limit int, now int64) {
 		c.assign(limit, now)
 		return
 	}
+	c.out.Page.Turn.End()
 	p := pipeline{consumer: c, dueAt: c.deadLetters.Load().tick(now)}
 	p.fetch(limit, now)
 	p.run()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	transforms "github.com/trellismq/trellis/core/delivery/pipeline"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/internal/base/subjectindex"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -188,12 +189,12 @@ func (s *Set) OfflineReasons() map[string]string {
 }
 
 // Notify signals that a consumer may have messages. It does not block, so the stream may be locked.
-func (s *Set) Notify(e *engine.Consumer) {
+func (s *Set) Notify(e *engine.Consumer, t *runqueue.Turn) {
 	s.mu.RLock()
 	c := s.byName[e.Name()]
 	s.mu.RUnlock()
 	if c != nil {
-		c.notify()
+		c.notify(t)
 	}
 }
 

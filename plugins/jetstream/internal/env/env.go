@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/delivery/runner"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 )
 
@@ -97,7 +98,12 @@ func (s *Server) AcquireGeneration() contract.Generation {
 // Send publishes messages in the stream's account through one of the stream's services. Sending fails only when the
 // service or the account is gone, which is logged and otherwise ignored.
 func (s *Stream) Send(service *broker.Service, messages []broker.Outgoing) {
-	if err := service.Send(s.Account, messages); err != nil {
+	s.SendIn(nil, service, messages)
+}
+
+// SendIn is Send for a caller that runs in a turn, which may be nil.
+func (s *Stream) SendIn(t *runqueue.Turn, service *broker.Service, messages []broker.Outgoing) {
+	if err := contract.ServiceOf(service).SendIn(t, s.Account, messages); err != nil {
 		s.Log.Debug("Failed to send messages", "error", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/delivery/runner"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 )
@@ -38,12 +39,12 @@ func Recycle(b *engine.Batch) {
 // Offline is the engine's frontend for a stream that is not served. It rejects messages and ignores events.
 type Offline struct{}
 
-func (Offline) Admit(_, _ int64) error            { return api.ErrStreamOffline }
-func (Offline) Shrunk(int64)                      {}
-func (Offline) Settled([]*engine.Batch)           {}
-func (Offline) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
-func (Offline) Ready(*engine.Consumer)            {}
-func (Offline) Happened(engine.Event)             {}
+func (Offline) Admit(_, _ int64) error                 { return api.ErrStreamOffline }
+func (Offline) Shrunk(int64)                           {}
+func (Offline) Settled([]*engine.Batch)                {}
+func (Offline) Marker(_, _ []byte) ([]byte, bool)      { return nil, false }
+func (Offline) Ready(*engine.Consumer, *runqueue.Turn) {}
+func (Offline) Happened(engine.Event)                  {}
 
 // Retried is the tag of a message that the server offers again until it is stored. Its methods are
 // called by the goroutine that appends the message.

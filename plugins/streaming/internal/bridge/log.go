@@ -225,9 +225,3 @@ func (l *Log) Append(b *engine.Batch) { l.publisher.add(b) }
 
 // Stalled reports whether publishes wait, and the stream has not answered the oldest for a while.
 func (l *Log) Stalled() bool { return l.publisher.stalled() }
-
-// AppendInline is Append.
-func (l *Log) AppendInline(b *engine.Batch, release func()) {
-	l.Append(b)
-	release()
-}

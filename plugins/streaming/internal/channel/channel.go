@@ -18,10 +18,9 @@ import (
 
 // Log holds the messages of a channel.
 type Log interface {
-	// Append and AppendInline store a batch like those of engine.Stream. The tag of its first message, a store.Settler,
-	// gets it back, in order and one batch at a time.
+	// Append stores a batch like that of engine.Stream. The tag of its first message, a store.Settler, gets it back, in
+	// order and one batch at a time.
 	Append(b *engine.Batch)
-	AppendInline(b *engine.Batch, release func())
 	// Read fills f with up to n messages from a sequence on. f is empty if there are none. In their place it may hold
 	// one record whose time is store.Withheld.
 	Read(ctx context.Context, from uint64, n int, f *storage.Frame) error

@@ -1,6 +1,9 @@
 package natsconn
 
-import "github.com/trellismq/trellis/core/broker"
+import (
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/runqueue"
+)
 
 // Network makes connections to one account of a NATS system.
 type Network interface {
@@ -30,7 +33,8 @@ type Message struct {
 	Subject, Reply []byte
 	Header         []byte // with its version line, or empty
 	Data           []byte
-	Connection     uint64 // see broker.Message; 0 unless the connection is in process
+	Connection     uint64         // see broker.Message; 0 unless the connection is in process
+	Turn           *runqueue.Turn // in which the handler runs, and the next call of Drained; may be nil
 }
 
 // Handler receives the messages of a connection, one at a time.
@@ -38,10 +42,8 @@ type Handler struct {
 	Handle func(m *Message)
 	// Drained, if set, is called after each batch of messages.
 	Drained func()
-	// Now, if set, may replace Handle and Drained for a message that arrives alone and that Suits accepts. It runs on
-	// the publisher's goroutine, and calls release as soon as other messages may be handled.
-	Now   func(m *Message, release func())
-	Suits func(m *Message) bool
+	// InTurns lets a connection in process run both on the goroutine of the sender; see [Message.Turn].
+	InTurns bool
 
 	reachesServices func(subject []byte) bool // see broker.ServiceOptions; set by Confine
 	readsOriginals  bool                      // set by ReadingOriginals

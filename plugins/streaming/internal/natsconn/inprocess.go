@@ -18,26 +18,25 @@ type inProcess struct {
 
 func (n inProcess) Connect(name string, h Handler) (Conn, error) {
 	var scratch Message // the service runs one handler at a time
-	convert := func(m *broker.Message) *Message {
-		scratch = Message{
-			Subject: m.Subject, Reply: m.Reply, Header: m.Header(), Data: m.Body(), Connection: m.Connection,
-		}
-		return &scratch
-	}
-	o := broker.ServiceOptions{
+	var service *broker.Service
+	service, err := n.broker.NewService(broker.ServiceOptions{
 		Name: name, MaxPending: maxPendingBytes, Drained: h.Drained, ReachesServices: h.reachesServices,
-		Handle: func(m *broker.Message) { h.Handle(convert(m)) },
-	}
-	if h.Now != nil {
-		o.Suits = func(m *broker.Message) bool { return h.Suits(convert(m)) }
-		o.Now = func(m *broker.Message, release func()) { h.Now(convert(m), release) }
-	}
-	service, err := n.broker.NewService(o)
+		Handle: func(m *broker.Message) {
+			scratch = Message{
+				Subject: m.Subject, Reply: m.Reply, Header: m.Header(), Data: m.Body(), Connection: m.Connection,
+				Turn: contract.ServiceOf(service).Turn(),
+			}
+			h.Handle(&scratch)
+		},
+	})
 	if err != nil {
 		return nil, err
 	}
 	if h.reachesServices != nil { // it is confined, because clients choose its subjects
 		contract.ServiceOf(service).SendForOthers()
+	}
+	if h.InTurns {
+		contract.ServiceOf(service).RunInTurns()
 	}
 	if h.readsOriginals {
 		contract.ServiceOf(service).ReadOriginals()

@@ -74,9 +74,6 @@ func (n restricted) Connect(name string, h Handler) (Conn, error) {
 			h.Handle(m)
 		}
 	}
-	if h.Now != nil {
-		checked.Suits = func(m *Message) bool { return h.Suits(m) && n.user.receives(m) }
-	}
 	conn, err := n.network.Connect(name, checked)
 	if err != nil {
 		return nil, err

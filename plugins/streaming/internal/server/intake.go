@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 
-	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	"github.com/trellismq/trellis/plugins/streaming/internal/wire"
@@ -23,11 +23,7 @@ const (
 	maxStalledBytes = 128 << 20
 	// stallCheckInterval is how often a full window is checked for bridges that have stalled.
 	stallCheckInterval = 100 * time.Millisecond
-	// solePublisherRun is the number of consecutive publishes after which a client counts as the only publisher.
-	solePublisherRun = 4
 )
-
-var inlinePublish = fastpath.Enabled("stan-inline-publish")
 
 // intake is the state of one batch of requests. The service's lock guards it.
 type intake struct {
@@ -37,7 +33,7 @@ type intake struct {
 	acked           []*channel.Channel // must be woken
 	messages, bytes uint64             // of the publishes
 	lastPublisher   *client
-	run             int // consecutive publishes of lastPublisher
+	turn            *runqueue.Turn // of the latest message; may be nil
 }
 
 // window counts the bytes of the publishes that are accepted and not acknowledged.
@@ -73,15 +69,12 @@ func (w *window) waitBelow(ctx context.Context, limit int64) {
 }
 
 func (s *service) handler() natsconn.Handler {
-	h := natsconn.Handler{Handle: s.handle, Drained: s.drained}
-	if inlinePublish {
-		h.Suits, h.Now = s.suitsInline, s.publishInline
-	}
-	return h
+	return natsconn.Handler{Handle: s.handle, Drained: s.drained, InTurns: true}
 }
 
 func (s *service) handle(m *natsconn.Message) {
 	s.mu.Lock()
+	s.intake.turn = m.Turn
 	if s.serving {
 		s.handleLocked(m)
 	}
@@ -97,6 +90,7 @@ func (s *service) handleLocked(m *natsconn.Message) {
 		s.ackLocked(sub, m.Data)
 		return
 	}
+	m.Turn.End() // these requests wait for the store
 	switch string(m.Subject) {
 	case s.info.Discovery:
 		s.connectLocked(m)
@@ -114,8 +108,11 @@ func (s *service) handleLocked(m *natsconn.Message) {
 func (s *service) drained() {
 	s.mu.Lock()
 	s.flushLocked()
+	t := s.intake.turn
+	s.intake.turn = nil
 	s.mu.Unlock()
 	if s.window.bytes.Load() >= maxWindowBytes { // spares the look at all bridges
+		t.End()
 		s.awaitWindow(s.ctx, maxWindowBytes)
 	}
 }
@@ -137,6 +134,7 @@ func (s *service) awaitWindow(ctx context.Context, size int64) {
 func (s *service) flushLocked() {
 	in := &s.intake
 	if len(in.queued) > 0 {
+		in.turn.End()
 		s.transformQueuedLocked()
 	}
 	if in.messages > 0 {
@@ -147,6 +145,7 @@ func (s *service) flushLocked() {
 	for _, c := range in.open {
 		b, size := c.Take()
 		s.window.bytes.Add(int64(size))
+		b.Turn = in.turn
 		c.Log().Append(b)
 	}
 	for _, c := range in.acked {
@@ -205,11 +204,11 @@ func (s *service) publishLocked(m *natsconn.Message) {
 		s.Tracef("[Client:%s] Received message from publisher subj=%q guid=%q", publisher.ID, p.Channel, p.GUID)
 	}
 	if s.needsTransformsLocked(p.Channel) {
-		in.run = 0 // transforms may block, so they do not run on the publisher's goroutine
 		s.queueLocked(&p, publisher.ID, m)
 		return
 	}
 	if entry == nil || entry.deleting {
+		m.Turn.End()
 		var err error
 		entry, err = s.channelLocked(string(p.Channel))
 		if err != nil {
@@ -221,10 +220,7 @@ func (s *service) publishLocked(m *natsconn.Message) {
 		s.refusePublish(m, &p, err)
 		return
 	}
-	if in.lastPublisher != publisher {
-		in.lastPublisher, in.run = publisher, 0
-	}
-	in.run = min(in.run+1, solePublisherRun)
+	in.lastPublisher = publisher
 	s.addLocked(entry, &p, publisher.ID, m.Reply)
 }
 
@@ -238,35 +234,4 @@ func (s *service) addLocked(entry *channelEntry, p *wire.Publish, clientID strin
 
 func (s *service) refusePublish(m *natsconn.Message, p *wire.Publish, err error) {
 	reply(s.shared.Conn, string(m.Reply), &pb.PubAck{Guid: string(p.GUID), Error: channel.PublishErrorText(err)})
-}
-
-// suitsInline reports whether m is probably a publish of a lone client that waits for each acknowledgement.
-func (s *service) suitsInline(m *natsconn.Message) bool {
-	if s.window.bytes.Load() > 0 || !bytes.HasPrefix(m.Subject, s.intake.publishPrefix) || !s.mu.TryLock() {
-		return false
-	}
-	defer s.mu.Unlock()
-	return s.intake.run == solePublisherRun
-}
-
-// publishInline stores a publish on the goroutine of its connection.
-func (s *service) publishInline(m *natsconn.Message, release func()) {
-	in := &s.intake
-	s.mu.Lock()
-	if s.serving {
-		s.publishLocked(m)
-	}
-	if len(in.open) != 1 {
-		s.flushLocked()
-		s.mu.Unlock()
-		release()
-		return
-	}
-	c := in.open[0]
-	in.open = in.open[:0]
-	b, size := c.Take()
-	s.window.bytes.Add(int64(size))
-	s.flushLocked()
-	s.mu.Unlock()
-	c.Log().AppendInline(b, release)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
 	"github.com/trellismq/trellis/plugins/streams/replication/meta"
@@ -278,9 +279,9 @@ var errOffline = errors.New("the stream is offline")
 // Offline is the engine's frontend for a stream that is not served. It rejects messages and ignores events.
 type Offline struct{}
 
-func (Offline) Admit(_, _ int64) error            { return errOffline }
-func (Offline) Shrunk(int64)                      {}
-func (Offline) Settled([]*engine.Batch)           {}
-func (Offline) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
-func (Offline) Ready(*engine.Consumer)            {}
-func (Offline) Happened(engine.Event)             {}
+func (Offline) Admit(_, _ int64) error                 { return errOffline }
+func (Offline) Shrunk(int64)                           {}
+func (Offline) Settled([]*engine.Batch)                {}
+func (Offline) Marker(_, _ []byte) ([]byte, bool)      { return nil, false }
+func (Offline) Ready(*engine.Consumer, *runqueue.Turn) {}
+func (Offline) Happened(engine.Event)                  {}

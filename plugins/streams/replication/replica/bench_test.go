@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/plugins/streams/replication/consensus"
 	"github.com/trellismq/trellis/plugins/streams/replication/consensus/memnet"
@@ -25,9 +26,9 @@ type benchCluster struct {
 	engine.Frontend
 }
 
-func (c *benchCluster) Admit(_, _ int64) error { return nil }
-func (c *benchCluster) Shrunk(int64)           {}
-func (c *benchCluster) Ready(*engine.Consumer) {}
+func (c *benchCluster) Admit(_, _ int64) error                 { return nil }
+func (c *benchCluster) Shrunk(int64)                           {}
+func (c *benchCluster) Ready(*engine.Consumer, *runqueue.Turn) {}
 
 func (c *benchCluster) Settled(batches []*engine.Batch) {
 	for _, b := range batches {

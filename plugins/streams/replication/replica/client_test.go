@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -18,10 +19,10 @@ var errNoAnswer = fmt.Errorf("no answer: %w", engine.ErrUnknown)
 
 // The methods of engine.Frontend.
 
-func (s *server) Admit(_, _ int64) error            { return nil }
-func (s *server) Shrunk(held int64)                 { s.size.Store(held) }
-func (s *server) Marker(_, _ []byte) ([]byte, bool) { return []byte("marker"), true }
-func (s *server) Ready(*engine.Consumer)            {}
+func (s *server) Admit(_, _ int64) error                 { return nil }
+func (s *server) Shrunk(held int64)                      { s.size.Store(held) }
+func (s *server) Marker(_, _ []byte) ([]byte, bool)      { return []byte("marker"), true }
+func (s *server) Ready(*engine.Consumer, *runqueue.Turn) {}
 
 func (s *server) Happened(e engine.Event) {
 	select {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/internal/base/storefault"
 )
 
@@ -24,6 +25,8 @@ type Entry[B, S any] struct {
 	Rejected error
 	// Err is the result. The handler may read it.
 	Err error
+	// Turn is that of the submitter, or nil. It completes the entry if it still takes tasks by then.
+	Turn *runqueue.Turn
 
 	serial uint64
 	stored bool // the store has reported its result
@@ -32,8 +35,9 @@ type Entry[B, S any] struct {
 // Group is a run of entries that complete together.
 type Group[B, S any] struct {
 	Entries       []*Entry[B, S]
-	Before, After S    // the committed state before and after the group
-	Failed        bool // this or an earlier group contains a failure
+	Before, After S              // the committed state before and after the group
+	Failed        bool           // this or an earlier group contains a failure
+	Turn          *runqueue.Turn // in which the handler runs, or nil
 }
 
 // Queue holds the batches between submission and completion. It is safe for concurrent use. Its lock is taken after
@@ -41,6 +45,7 @@ type Group[B, S any] struct {
 type Queue[B, S any] struct {
 	handle func(Group[B, S])
 	spawn  func(func())
+	inTurn runqueue.Task // completeInTurn
 
 	mu         sync.Mutex
 	pending    []*Entry[B, S] // submitted and not completed, oldest first
@@ -53,14 +58,13 @@ type Queue[B, S any] struct {
 	rejection  error  // of that entry
 	waiters    []Waiter
 	running    bool // a goroutine is completing entries, or is about to
-	inliners   int  // goroutines inside Inline
-	handoff    bool // the next goroutine to leave Inline must complete entries
 }
 
 // Init sets the handler, and the function that starts a goroutine. Only one call of the handler runs at a time, and
 // each must call Detach.
 func (q *Queue[B, S]) Init(handle func(Group[B, S]), spawn func(func())) {
 	q.handle, q.spawn = handle, spawn
+	q.inTurn = q.completeInTurn
 }
 
 // Push appends an entry and returns its serial number. Serial numbers count from 1.
@@ -82,46 +86,42 @@ func (q *Queue[B, S]) Finish(e *Entry[B, S], err error) {
 		return
 	}
 	q.running = true
-	if q.handoff = q.inliners > 0; !q.handoff {
+	q.startLocked()
+}
+
+// startLocked has the oldest entry completed, in its turn if that is possible.
+func (q *Queue[B, S]) startLocked() {
+	switch t := q.pending[0].Turn; {
+	case t == nil:
 		q.spawn(q.completeAll)
+	case !t.Post(q.inTurn):
+		q.spawn(func() { t.Follow(q.inTurn) })
 	}
 }
 
-// inlineGroups is how many groups Inline completes before it leaves the rest to another goroutine. The second
-// attempt usually finds nothing.
-const inlineGroups = 2
-
-// Inline runs work, and then completes on the calling goroutine the entries that finished meanwhile. That saves the
-// wake-up of another goroutine. The caller must not hold the stream's lock.
-func (q *Queue[B, S]) Inline(work func()) {
-	q.mu.Lock()
-	q.inliners++
-	q.mu.Unlock()
-	work()
-	q.mu.Lock()
-	q.inliners--
-	handoff := q.handoff
-	q.handoff = false
-	q.mu.Unlock()
-	if !handoff {
+// completeInTurn completes one group. The tasks that it causes must not wait for further ones.
+func (q *Queue[B, S]) completeInTurn(t *runqueue.Turn) {
+	if !q.completeGroup(t) {
 		return
 	}
-	for range inlineGroups {
-		if !q.completeGroup() {
-			return
-		}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch {
+	case len(q.pending) == 0 || !q.pending[0].stored:
+		q.running = false
+	case !t.Post(q.inTurn):
+		q.startLocked()
 	}
-	q.spawn(q.completeAll)
 }
 
 func (q *Queue[B, S]) completeAll() {
-	for q.completeGroup() {
+	for q.completeGroup(nil) {
 	}
 }
 
 // completeGroup passes the finished entries at the head of the queue to the handler. If there are none, it gives up
 // the role of the completing goroutine and returns false.
-func (q *Queue[B, S]) completeGroup() bool {
+func (q *Queue[B, S]) completeGroup(t *runqueue.Turn) bool {
 	q.mu.Lock()
 	n, before := 0, q.committed
 	for ; n < len(q.pending) && q.pending[n].stored; n++ {
@@ -132,7 +132,7 @@ func (q *Queue[B, S]) completeGroup() bool {
 		q.mu.Unlock()
 		return false
 	}
-	group := Group[B, S]{slices.Clone(q.pending[:n]), before, q.committed, q.failure != nil}
+	group := Group[B, S]{slices.Clone(q.pending[:n]), before, q.committed, q.failure != nil, t}
 	q.pending, q.completing = slices.Delete(q.pending, 0, n), group.Entries
 	q.mu.Unlock()
 	q.handle(group)

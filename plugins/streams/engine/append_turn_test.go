@@ -6,25 +6,22 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 	"github.com/trellismq/trellis/plugins/streams/engine"
 	"github.com/trellismq/trellis/test/kit/enginetest"
 )
 
-// On an idle stream the batch has completed when AppendInline returns. Under contention no batch is lost or reordered.
-func TestAppendInline(t *testing.T) {
+// On an idle stream the batch has completed at the end of its turn. Under contention no batch is lost or reordered.
+func TestAppendCompletesInItsTurn(t *testing.T) {
 	t.Parallel()
-	if !fastpath.Enabled("inline-commit") {
-		t.Skip("inline commits are turned off")
-	}
 	for _, driver := range []string{"memory", "file"} {
 		t.Run(driver, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { appendInline(t, driver) })
+			synctest.Test(t, func(t *testing.T) { appendInTurns(t, driver) })
 		})
 	}
 }
 
-func appendInline(t *testing.T, driver string) {
+func appendInTurns(t *testing.T, driver string) {
 	ctx, stores, f := context.Background(), storeSet{"main": openStore(t, driver, t.TempDir())}, newFrontend()
 	e, err := engine.Open(ctx, engine.Options{Stores: stores})
 	if err != nil {
@@ -39,21 +36,24 @@ func appendInline(t *testing.T, driver string) {
 		b.Add([]byte("a"), nil, []byte("body"), nil)
 		return b
 	}
-	released := 0
+	var watchdog runqueue.Watchdog
+	appendInTurn := func() {
+		b, turn := one(), watchdog.Begin()
+		b.Turn = turn
+		s.Append(b)
+		turn.Run(nil)
+	}
 	for seq := uint64(1); seq <= 20; seq++ {
 		synctest.Wait() // only an idle store commits on the caller's goroutine
-		s.AppendInline(one(), func() { released++ })
+		appendInTurn()
 		select {
 		case b := <-f.settled:
 			if b.Messages[0].Outcome.Seq != seq {
 				t.Errorf("%+v, want sequence %d", b.Messages[0].Outcome, seq)
 			}
 		default:
-			t.Fatalf("message %d is not settled when the call returns", seq)
+			t.Fatalf("message %d is not settled at the end of the turn", seq)
 		}
-	}
-	if released != 20 {
-		t.Errorf("released %d times", released)
 	}
 	var appending sync.WaitGroup
 	for n := range 6 {
@@ -62,7 +62,7 @@ func appendInline(t *testing.T, driver string) {
 				if n%2 == 0 {
 					s.Append(one())
 				} else {
-					s.AppendInline(one(), func() {})
+					appendInTurn()
 				}
 			}
 		})
