@@ -18,8 +18,11 @@ const ownSubjects = `["_STAN.>", "_INBOX.>"]`
 
 // withUsers returns a configuration whose anonymous clients may do anything, and whose user stan has permissions.
 func withUsers(dir, permissions, streaming string) string {
+	if permissions != "" {
+		permissions = ", permissions { " + permissions + " }"
+	}
 	return fmt.Sprintf(`jetstream { store_dir: %q }
-		authorization { timeout: 30, users: [{user: any}, {user: stan, password: secret, permissions { %s }}] }
+		authorization { timeout: 30, users: [{user: any}, {user: stan, password: secret%s}] }
 		no_auth_user: any
 		streaming { %s }`, dir, permissions, streaming)
 }
