@@ -40,7 +40,9 @@ type description struct {
 // Listener returns the test's block for a listener, which may refer to the ports and the certificates.
 func (d description) Listener(name string) (string, error) {
 	paths := strings.NewReplacer(".TLS.CertFile", ".TLS.Server", ".TLS.KeyFile", ".TLS.Key")
-	snippet, err := template.New(name).Parse(paths.Replace(d.Snippets[name]))
+	// Trellis refuses an open port on all addresses beside a client port on loopback.
+	block := strings.Replace(d.Snippets[name], "port: {{", `host: "127.0.0.1", port: {{`, 1)
+	snippet, err := template.New(name).Parse(paths.Replace(block))
 	if err != nil {
 		return "", err
 	}
