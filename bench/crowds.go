@@ -12,7 +12,10 @@ func crowdScenarios() []scenario {
 		{name: "group of 500 beside churn", counts: replied, start: askingGroup(500, groupLoad{churns: true})},
 		{name: "group of 5,000", counts: replied, start: askingGroup(5_000, groupLoad{})},
 		{name: "group of 5,000 beside churn", counts: replied, start: askingGroup(5_000, groupLoad{churns: true})},
-		{name: "group of 5,000, new subjects", counts: replied, start: askingGroup(5_000, groupLoad{newSubjects: true})},
+		{
+			name: "group of 5,000, new subjects", counts: replied,
+			start: askingGroup(5_000, groupLoad{newSubjects: true}),
+		},
 		{name: "1,000 publish to all", counts: delivered, stretch: 3, start: publishingToAll(1_000)},
 		{name: "varz beside 8,000 connections", counts: "answer", monitor: true, start: askingVarz(8_000)},
 	}
@@ -36,7 +39,8 @@ func askingGroup(members int, gl groupLoad) func(*load, generator) error {
 	return func(l *load, g generator) error {
 		subjects := slices.Repeat([]string{"bench.work.*"}, max(members/groupConnections, 1))
 		for range min(members, groupConnections) {
-			if err := l.add(g.receive(l.addr, subscription{subjects: subjects, queue: "workers", sid: 1000})); err != nil {
+			s := subscription{subjects: subjects, queue: "workers", sid: 1000}
+			if err := l.add(g.receive(l.addr, s)); err != nil {
 				return err
 			}
 		}

@@ -26,7 +26,10 @@ func mqttScenarios() []scenario {
 		{name: "10,000 idle connections", counts: "connection", streams: durable, idle: idle, start: mqttIdle(idle)},
 		{name: "subscribe among 100,000 retained", counts: "subscription", streams: durable, start: mqttRetained(100_000)},
 		{name: "resume and publish" + interval.name, counts: "visit", streams: interval, start: mqttVisits(false)},
-		{name: "resume a subscriber and publish" + interval.name, counts: "visit", streams: interval, start: mqttVisits(true)},
+		{
+			name: "resume a subscriber and publish" + interval.name, counts: "visit", streams: interval,
+			start: mqttVisits(true),
+		},
 	}
 	for i := range all {
 		all[i].name, all[i].mqtt, all[i].rawOnly = "mqtt: "+all[i].name, true, true

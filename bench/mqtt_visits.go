@@ -19,7 +19,8 @@ func mqttVisits(subscribes bool) func(*load, generator) error {
 					return err
 				}
 			}
-			if _, err := c.request(appendMQTTPublish(nil, "bench/readings/"+login.clientID, 1, 0, 1), mqttPubAck); err != nil {
+			reading := appendMQTTPublish(nil, "bench/readings/"+login.clientID, 1, 0, 1)
+			if _, err := c.request(reading, mqttPubAck); err != nil {
 				return err
 			}
 			return c.disconnect()

@@ -20,7 +20,7 @@ func eventsState(kinds int) state {
 	}
 	return state{name: fmt.Sprintf("events of %d kinds", kinds), size: 40_000, fill: fill, probes: []probe{
 		repeated("next message for s.*.e1", func(s *site, i int) error {
-			body := fmt.Sprintf(`{"seq":%d,"next_by_subj":"s.*.e1"}`, 1+i*7919%(s.size/2))
+			body := fmt.Sprintf(`{"seq":%d,"next_by_subj":"s.*.e1"}`, 1+i*7919%(s.size-kinds+1))
 			return s.api("STREAM.MSG.GET.S", body, ".e1")
 		}),
 	}}

@@ -30,7 +30,8 @@
 //	cacheGuard    visits by other goroutines between batches       cache_guard.go, sweep.go, peer_selector.go
 //
 //	matcher       caches match entries                             matcher.go, cache.go, entry.go
-//	entryBuilder  computes them                                    entry_builder.go, entry_peers.go, rewrite.go, crowd.go
+//	entryBuilder  computes them                                    entry_builder.go, entry_peers.go, rewrite.go,
+//	                                                               crowd.go
 //	publishCheck  says what the source may publish                 publish_check.go, delegate_*.go
 //	peerInput     reads the marks in frames of other servers       peer_input.go
 //

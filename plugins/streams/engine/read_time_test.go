@@ -86,7 +86,7 @@ func TestGetsByTimeFindWhatAListWould(t *testing.T) {
 				}
 				got, upTo := h.getByTime(engine.Lookup{Select: engine.LatestOfEach, Before: time.Unix(0, at)})
 				if got != previous || upTo != previous {
-					t.Fatalf("seed %d: the last message before %d is %d, up to %d, want %d", seed, at, got, upTo, previous)
+					t.Fatalf("seed %d: the last before %d is %d, up to %d, want %d", seed, at, got, upTo, previous)
 				}
 			}
 		}
