@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
+	"github.com/trellismq/trellis/internal/base/nonce"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -37,7 +38,7 @@ func (b *browser) awaitEnd() {
 func (b *browser) logInWithKey(credentials object, key nkeys.KeyPair) response {
 	b.t.Helper()
 	challenge := decode[struct{ Attempt, Nonce string }](b.post("login", credentials))
-	signature, err := key.Sign([]byte(challenge.Nonce))
+	signature, err := nonce.Client.Sign(key, []byte(challenge.Nonce))
 	must(b.t, err)
 	answer := object{"attempt": challenge.Attempt, "signature": signature}
 	r := b.keepToken(b.post("login-signature", answer))
@@ -104,10 +105,12 @@ func TestTokenStaysOutOfResponsesAndTheLog(t *testing.T) {
 
 func TestNKeyLogin(t *testing.T) {
 	t.Parallel()
-	key := realm.NewKey(t, nkeys.CreateUser)
-	b := start(t, accounts("{nkey: "+key.Public+"}")+loginOn).browser()
-	b.logInWithKey(object{"nkey": key.Public}, realm.NewKey(t, nkeys.CreateUser)).is(http.StatusUnauthorized)
-	b.logInWithKey(object{"nkey": key.Public}, key).ok(key.Public)
+	for _, algorithm := range []nkeys.Alg{nkeys.AlgEd25519, nkeys.AlgMLDSA87} {
+		key, other := realm.NewKeyOf(t, nkeys.PrefixByteUser, algorithm), realm.NewKey(t, nkeys.CreateUser)
+		b := start(t, accounts("{nkey: "+key.Full+"}")+loginOn).browser()
+		b.logInWithKey(object{"nkey": key.Full}, other).is(http.StatusUnauthorized)
+		b.logInWithKey(object{"nkey": key.Full}, key).ok(key.Full)
+	}
 }
 
 func TestOperatorModeAppliesRestrictionsAndRevocations(t *testing.T) {
