@@ -312,7 +312,7 @@ func delegatedLive(t *testing.T) {
 	d.app.Claims.RevokeAt(key, time.Now().Add(time.Minute))
 	push(t, d.Server, d.realm, d.app)
 	revoked.ExpectFatal("User Authentication Revoked")
-	delete(d.app.Claims.SigningKeys, signing.Public)
+	d.app.Claims.SigningKeys.Remove(signing.Public)
 	push(t, d.Server, d.realm, d.app)
 	signed.ExpectClosed()
 	allowed(stays, "open")
