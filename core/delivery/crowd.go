@@ -3,6 +3,7 @@ package delivery
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/delivery/leafshare"
 	"github.com/trellismq/trellis/core/delivery/mqttcopy"
@@ -18,6 +19,8 @@ const (
 	minCrowd = 128
 	// crowdMemberSize is the memory for one member, in bytes.
 	crowdMemberSize = 16
+	// maxSharedCrowdBytes bounds the crowds that a server shares between two sweeps.
+	maxSharedCrowdBytes = 8 << 20
 )
 
 // crowd is one list of matching subscriptions, split in two. It is immutable, and depends on nothing but that list, so
@@ -64,6 +67,8 @@ func (c *crowd) omitted() int {
 type crowdTable struct {
 	least   int // replaces minCrowd in tests, unless it is 0
 	byFirst sync.Map
+	// bytes counts all crowds since the last sweep. Entries may still refer to those that were replaced.
+	bytes atomic.Int64
 }
 
 func (t *crowdTable) minMembers() int {
@@ -73,18 +78,25 @@ func (t *crowdTable) minMembers() int {
 	return minCrowd
 }
 
-// find returns the crowd for a list of subscriptions, and whether it is new.
-func (t *crowdTable) find(matched []*Subscription) (c *crowd, isNew bool) {
+// find returns the crowd for a list of subscriptions. If the table has no room to share it, the caller pays for it.
+func (t *crowdTable) find(matched []*Subscription) (c *crowd, isShared bool) {
 	known, found := t.byFirst.Load(matched[0])
 	if found && slices.Equal(known.(*crowd).matched, matched) {
-		return known.(*crowd), false
+		return known.(*crowd), true
 	}
 	c = newCrowd(matched, t.minMembers())
+	if t.bytes.Load() >= maxSharedCrowdBytes {
+		return c, false
+	}
+	t.bytes.Add(int64(len(matched) * crowdMemberSize))
 	t.byFirst.Store(matched[0], c)
 	return c, true
 }
 
-func (t *crowdTable) clear() { t.byFirst.Clear() }
+func (t *crowdTable) clear() {
+	t.byFirst.Clear()
+	t.bytes.Store(0)
+}
 
 // splitPlain is split for plain subscriptions. Only clients are numerous enough that their lists of destinations
 // matter, and one that floods needs its own, in order to send runs.
@@ -141,11 +153,14 @@ func (eb *entryBuilder) split(e *matchEntry, subs []*Subscription) ([]*Subscript
 	if reachesOnlySome || differsByMember {
 		return subs, nil
 	}
-	c, isNew := eb.from.dispatcher.sweeper.crowds.find(subs)
+	c, isShared := eb.from.dispatcher.sweeper.crowds.find(subs)
+	if !isShared {
+		eb.from.dispatcher.sweeper.schedule() // which makes room
+	}
 	if len(c.members) == 0 {
 		return subs, nil
 	}
-	if isNew {
+	if !isShared {
 		e.size += len(subs) * crowdMemberSize
 	}
 	eb.hasCrowds = true

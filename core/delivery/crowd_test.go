@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -137,5 +138,32 @@ func TestPublishersToManySubscribersShareTheirList(t *testing.T) {
 			expectEqual(t, "deliveries that are counted", c.subs["1"].Delivered(), 2*200+50)
 		}
 		expectEqual(t, "staging areas", clients[7].source().StagingAreas(), 199)
+	})
+}
+
+// Each subject has other members, because one member is its own or because they change between the messages.
+func TestCrowdsOfManySubjectsTakeBoundedMemory(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		const members, subjects = 1000, 1200
+		for name, subjectOfNewMember := range map[string]func(int) string{
+			"own":      func(i int) string { return fmt.Sprint("work.", i) },
+			"changing": func(int) string { return "work.*" },
+		} {
+			s := n.server(name)
+			worker, publisher := s.connect("A"), s.connect("A")
+			for i := range members {
+				worker.subscribe(fmt.Sprint("work.* q ", i))
+			}
+			for i := range subjects {
+				worker.subscribe(fmt.Sprint(subjectOfNewMember(i), " q ", members+i))
+				publisher.send(slices.Repeat([]string{fmt.Sprintf("work.%d job", i)}, 3)...)
+			}
+			expectEqual(t, "messages", countReceived(worker), 3*subjects)
+			const largestCrowd = 16 * (members + subjects)
+			held, reserved := publisher.source().CrowdBytes()
+			if held > delivery.MaxSharedCrowdBytes+largestCrowd+reserved {
+				t.Errorf("%s members: crowds take %d bytes, and the cache has reserved %d", name, held, reserved)
+			}
+		}
 	})
 }
