@@ -190,22 +190,24 @@ func (n *Node) checkOperatorChange(old, next *config.Options) error {
 			"adding, removing or replacing an operator needs a restart")
 	}
 	for _, operator := range operators {
-		if err := checkOperatorAge(operator, active); err != nil {
+		if err := checkOperatorAge(operator, active, operators); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkOperatorAge refuses a JWT that is older than its operator's active one. It could restore a withdrawn key.
-func checkOperatorAge(next *jwt.Operator, active []*jwt.Operator) error {
+// checkOperatorAge refuses a JWT that is older than an active one which it replaces: that of the same operator, or of
+// one that is not among all new ones. It could restore a withdrawn key, or the operator's former identity.
+func checkOperatorAge(next *jwt.Operator, active, all []*jwt.Operator) error {
 	if slices.ContainsFunc(active, func(o *jwt.Operator) bool { return o.JWT == next.JWT }) {
 		return nil
 	}
 	for _, o := range active {
-		if o.Key == next.Key && issuetime.Outdated(next.Issued.Unix(), o.Issued.Unix(), time.Now()) {
+		isReplaced := o.Key == next.Key || !slices.Contains(operatorKeys(all), o.Key)
+		if isReplaced && issuetime.Outdated(next.Issued.Unix(), o.Issued.Unix(), time.Now()) {
 			return fmt.Errorf("the JWT of operator %s is older than the active one of %s: re-issue it, or restart",
-				o.Key, o.Issued.UTC().Format(time.RFC3339))
+				next.Key, o.Issued.UTC().Format(time.RFC3339))
 		}
 	}
 	return nil

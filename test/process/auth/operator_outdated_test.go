@@ -127,6 +127,11 @@ func TestReloadRefusesAnOlderOperator(t *testing.T) {
 	expectReload(t, s, config, "Reloaded server configuration")
 	write(t, dir, "operator.jwt", realm.EncodeAt(t, claims, r.Key, 1))
 	expectReload(t, s, config, "is older than the active one")
+
+	former := realm.NewKey(t, nkeys.CreateOperator) // whose identity "nsc reissue operator" has replaced
+	write(t, dir, "operator.jwt", realm.EncodeAt(t, jwt.NewOperatorClaims(former.Public), former, 1))
+	expectReload(t, s, config, "operator "+former.Public+" is older than the active one")
+	enter(t, s, r.System.User())
 }
 
 func TestFutureDatedJWTBlocksNoRevocationOrDeletion(t *testing.T) {
