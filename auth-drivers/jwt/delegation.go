@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
 	"github.com/trellismq/trellis/auth-drivers/internal/inquiry"
 	"github.com/trellismq/trellis/internal/base/algorithm"
+	"github.com/trellismq/trellis/internal/base/jwtread"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 )
@@ -34,7 +35,7 @@ func newDelegation(account *jwt.AccountClaims, users signers, algorithms algorit
 	d := &delegation{users: claims.AuthUsers, allowed: claims.AllowedAccounts}
 	d.service = inquiry.Service{
 		Account: key, Key: key, XKey: claims.XKey, Algorithms: algorithms,
-		Users: claims.AuthUsers, Authority: account.Issuer,
+		Users: claims.AuthUsers, Authority: account.Issuer, Rotated: jwtread.ID(account.PrincipalPublicKey()) != key,
 		Signer: func(issuer, account string) (string, error) {
 			if account != "" && account != key {
 				return "", fmt.Errorf("auth callout response issuer account %q is not the callout account", account)

@@ -26,8 +26,10 @@ type Service struct {
 	Key     string // account ID; the subject claim of requests
 	XKey    string // public curve key; if empty, requests are not encrypted
 	// Signer returns the public key of an issuer, or an error unless that may sign responses, on behalf of account if
-	// that is not empty. It is not called for encrypted responses with an Ed25519 signature.
+	// that is not empty. It is not called for encrypted responses with an Ed25519 signature, unless Rotated is set.
 	Signer func(issuer, account string) (string, error)
+	// Rotated says that the account's first key was replaced, perhaps because it has leaked.
+	Rotated bool
 	// Algorithms are those that requests, responses and user JWTs may have.
 	Algorithms algorithm.Allowed
 
@@ -187,7 +189,7 @@ func (s *Service) user(r response, server, key string) (*jwt.UserClaims, error) 
 
 // checkSigner returns an error unless a response is known to come from the service.
 func (s *Service) checkSigner(r response) error {
-	if r.sealed && !isPostQuantum(r.Issuer) {
+	if r.sealed && !isPostQuantum(r.Issuer) && !s.Rotated {
 		return nil
 	}
 	public, err := s.Signer(r.Issuer, r.IssuerAccount)

@@ -209,3 +209,41 @@ func TestCalloutKeysOutsideAllowedAlgorithmsAreRefused(t *testing.T) {
 	xkey := realm.NewKeyOf(t, nkeys.PrefixByteCurve, nkeys.AlgXWingMLDSA44)
 	aborts(t, fmt.Sprintf(config, issuer.Full+", xkey: "+xkey.Full), "needs an ML-DSA algorithm")
 }
+
+func TestReplacedKeyCannotSignAnEncryptedCalloutResponse(t *testing.T) {
+	t.Parallel()
+	r := realm.PostQuantum.New(t)
+	a := r.AccountOf("APP", realm.NewKey(t, nkeys.CreateAccount))
+	curve := realm.NewKeyOf(t, nkeys.PrefixByteCurve, nkeys.AlgX25519)
+	current := a.Rotate()
+	service := a.UserBy(current)
+	a.Claims.EnableExternalAuthorization(service.Public)
+	a.Claims.Authorization.XKey = curve.Full
+	s := startProgram(t, r.Memory(a)+"authorization { timeout: 30 }")
+	signers := make(chan realm.Key, 1)
+	nc := natsgo.Connect(t, s.URL(""), service.Option())
+	_, err := nc.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
+		sender := m.Header.Get("Nats-Server-Xkey")
+		data, _ := curve.Open(m.Data, sender) // decoding fails too
+		request, err := jwt.DecodeAuthorizationRequestClaims(string(data))
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		user := jwt.NewUserClaims(request.UserNkey)
+		user.IssuerAccount = a.Public
+		response := jwt.NewAuthorizationResponseClaims(request.UserNkey)
+		response.Audience, response.IssuerAccount = request.Server.ID, a.Public
+		response.Jwt = realm.Encode(t, user, current)
+		data, _ = curve.Seal([]byte(realm.Encode(t, response, <-signers)), sender) // the login fails too
+		_ = m.Respond(data)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	natsgo.Flush(t, nc)
+	signers <- current
+	enter(t, s, a.UserBy(current))
+	signers <- a.Key
+	shutOut(t, s, a.UserBy(current))
+}
