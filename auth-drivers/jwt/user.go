@@ -34,12 +34,15 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	if issued, ok := issuanceOf(attempt.Before); ok {
 		return a.recheckIssued(ctx, attempt.Before, issued)
 	}
-	if verdict, ok := checkClaims(user, now); !ok {
+	if verdict, ok := checkTimes(user, now); !ok {
 		return verdict, nil
 	}
 	key := user.IssuerAccount
 	if key == "" {
 		key = user.Issuer
+	}
+	if !nkeys.IsValidAccountID(key) {
+		return reject(auth.BadCredentials, "the user JWT is not valid: %.120q is no account", key), nil
 	}
 	if len(a.pinned) > 0 && !slices.Contains(a.pinned, key) {
 		return reject(auth.UnknownCredentials, "account %s is not a pinned account", key), nil
@@ -80,13 +83,9 @@ func (a *authenticator) presentedClaims(attempt *auth.Attempt) (user *jwt.UserCl
 	return nil, ""
 }
 
-// checkClaims validates user claims, including their times.
-func checkClaims(user *jwt.UserClaims, now time.Time) (auth.Verdict, bool) {
-	issues := jwt.CreateValidationResults()
-	user.Validate(issues)
+// checkTimes checks that user claims are in force.
+func checkTimes(user *jwt.UserClaims, now time.Time) (auth.Verdict, bool) {
 	switch {
-	case issues.IsBlocking(false):
-		return reject(auth.BadCredentials, "the user JWT is not valid: %v", issues.Errors()), false
 	case user.Expires != 0 && user.Expires <= now.Unix():
 		return reject(auth.Expired, "the user JWT of %s expired at %v", user.Subject, grants.Unix(user.Expires)), false
 	case user.NotBefore > now.Unix():
@@ -130,6 +129,12 @@ func (r *record) admit(user *jwt.UserClaims, text string, attempt *auth.Attempt,
 	}
 	if err := jwtread.Verify(text, signer.public); err != nil {
 		return reject(auth.BadCredentials, "user %s: %v", user.Subject, err)
+	}
+	// This follows the signature, since the errors in a stranger's claims can take many times their size.
+	issues := jwt.CreateValidationResults()
+	user.Validate(issues)
+	if issues.IsBlocking(false) {
+		return reject(auth.BadCredentials, "the user JWT is not valid: %v", issues.Errors())
 	}
 	granted := user.UserPermissionLimits
 	if scope != nil {

@@ -3,6 +3,7 @@ package jwtread
 import (
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
@@ -36,8 +37,18 @@ func Account(text string, known Keys) (*jwt.AccountClaims, error) {
 	return read[*jwt.AccountClaims](jwt.ParseUnverified, text, known, "account")
 }
 
+// largeUser is the size in bytes above which user JWTs are read one at a time. Clients send them before their login,
+// and reading one can take fifty times its size. The longest keys and signatures need less.
+const largeUser = 24 << 10
+
+var readingLargeUser sync.Mutex
+
 // User reads the JWT of a user.
 func User(text string, known Keys) (*jwt.UserClaims, error) {
+	if len(text) > largeUser {
+		readingLargeUser.Lock()
+		defer readingLargeUser.Unlock()
+	}
 	return read[*jwt.UserClaims](jwt.ParseUnverified, text, known, "user")
 }
 

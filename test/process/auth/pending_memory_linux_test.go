@@ -3,9 +3,12 @@
 package auth
 
 import (
+	"encoding/base64"
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/nats-io/jwt/v2"
 
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/web"
@@ -31,6 +34,48 @@ func TestClientsWithoutALoginHoldBoundedMemory(t *testing.T) {
 		peak = max(peak, resident(t, s))
 		c.Send("AA")
 		c.ExpectFatal("maximum control line exceeded")
+	}
+	t.Logf("%d KiB for each client", (peak-before)/clients>>10)
+	if each := (peak - before) / clients; each > bound {
+		t.Errorf("each client has made the server hold %d bytes", each)
+	}
+}
+
+// The claims take much more memory than their text, and each of their entries is an error.
+func TestStrangersJWTsTakeBoundedMemory(t *testing.T) {
+	t.Parallel()
+	const clients, bound = 100, 2 << 20
+	r := realm.New(t)
+	s := startProgram(t, r.Memory()+"authorization { timeout: 120 }")
+	enter(t, s, r.System.User())
+	stranger := r.Account("STRANGER")
+	claims := jwt.NewUserClaims(stranger.User().Public)
+	header, rest, _ := strings.Cut(realm.Encode(t, claims, stranger.Key), ".")
+	encoded, _, _ := strings.Cut(rest, ".")
+	payload, err := base64.RawURLEncoding.DecodeString(encoded)
+	if err != nil {
+		t.Fatal(err)
+	}
+	times := `"nats":{"times":[{}` + strings.Repeat(",{}", 15_000) + "],"
+	signed := header + "." + base64.RawURLEncoding.EncodeToString(
+		[]byte(strings.Replace(string(payload), `"nats":{`, times, 1)))
+	signature, err := stranger.Sign([]byte(signed))
+	if err != nil {
+		t.Fatal(err)
+	}
+	login := wire.Login(fmt.Sprintf(`"jwt":"%s.%s"`, signed, base64.RawURLEncoding.EncodeToString(signature)))
+	before := resident(t, s)
+	var waiting []*wire.Conn
+	for range clients {
+		waiting = append(waiting, wire.Open(t, s.Addr()))
+	}
+	for _, c := range waiting {
+		c.Send(login)
+	}
+	peak := 0
+	for _, c := range waiting {
+		peak = max(peak, resident(t, s))
+		c.ExpectFatal(notAuthorized)
 	}
 	t.Logf("%d KiB for each client", (peak-before)/clients>>10)
 	if each := (peak - before) / clients; each > bound {
