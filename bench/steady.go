@@ -12,6 +12,8 @@ import (
 
 const (
 	steadyRate, steadySize = 10_000, 1 << 10
+	// lightRate leaves time between two messages on a slow machine too. At steadyRate, that handles several at once.
+	lightRate = 2_000
 	// steadyWindow spans several of the syncs and checkpoints that a store makes in the background.
 	steadyWindow = 6 * time.Second
 )
@@ -22,6 +24,9 @@ func steadyScenarios(prefix string) (all []scenario) {
 		all = append(all, scenario{
 			name: prefix + "steady 10,000/s of 1 KiB" + r.name, counts: delivered, streams: r, rawOnly: true,
 			least: steadyWindow, start: steady(steadyRate),
+		}, scenario{
+			name: prefix + "steady 2,000/s of 1 KiB" + r.name, counts: delivered, streams: r, rawOnly: true,
+			least: steadyWindow, start: steady(lightRate),
 		})
 	}
 	return all
