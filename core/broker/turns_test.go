@@ -209,7 +209,7 @@ func TestSmallWritesOfATurnShareOneWrite(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		turn.Run(nil)
+		turn.Run(runqueue.Duty{})
 	})
 	want := []string{"MSG ack 1 0\r\n\r\nMSG delivery 1 0\r\n\r\n"}
 	if fastpath.Enabled("write-coalescing") && !slices.Equal(out.writes, want) {

@@ -11,6 +11,10 @@ import (
 // maxInboxWait ends a wait for an inbox that takes nothing. Its service may be waiting for the publisher.
 const maxInboxWait = 30 * time.Second
 
+// maxLendingTargets is the most targets of a batch whose goroutine runs services in its turn. The responses of many
+// services share writes better if those run side by side.
+const maxLendingTargets = 8
+
 // sendToService passes bufs to the inbox of a service.
 func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
 	t := st.target
@@ -21,7 +25,7 @@ func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
 	}
 	var result outbox.Result
 	offer := outbox.Offer{Buffer: st.buf}
-	if !pinned { // ingest transforms may take long
+	if !pinned && len(o.touched) <= maxLendingTargets { // ingest transforms may take long
 		offer.Lender = o.from.link
 	}
 	switch {

@@ -21,6 +21,11 @@
 // Clients and leaf nodes then need one of as many slots as there are processors, and pass it on after 2 ms or before
 // they block. Light work, routes and gateways never wait for a slot.
 //
+// # Turns
+//
+// After its read or its poll batch, a goroutine runs the tasks that the input has caused; see [Link.Turn]. It passes
+// the socket or the poller to a new goroutine if they block.
+//
 // # Closing
 //
 // A TCP connection that the server ends has a lingering close: the peer gets FIN at once, and its further input is

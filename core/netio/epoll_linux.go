@@ -78,8 +78,9 @@ func (e *epoll) remove(fd int) {
 	_ = syscall.EpollCtl(e.fd, syscall.EPOLL_CTL_DEL, fd, nil) // fails only if fd was not added
 }
 
-// wait blocks until there are events and returns their number, or 0 when the instance is closed.
-func (e *epoll) wait(events []syscall.EpollEvent) (n int) {
+// wait blocks until there are events and returns their number, or 0 when the instance is closed. The poller is busy
+// from a poll with many events until one that finds none.
+func (e *epoll) wait(events []syscall.EpollEvent) (n int, busy bool) {
 	woken := false
 	_ = e.raw.Read(func(notifier uintptr) bool {
 		// Sleep only after the unmuted notifier was found empty. Only then is it sure to raise the next event.
@@ -87,13 +88,14 @@ func (e *epoll) wait(events []syscall.EpollEvent) (n int) {
 			e.rawPolls++
 			n = e.poll(uintptr(e.fd), events)
 			if e.mute(notifier, n >= busyEvents || n > 0 && e.muted); n > 0 {
+				busy = e.muted
 				return true
 			}
 		}
 		woken, e.rawPolls = true, 0
 		return false
 	})
-	return n
+	return n, busy
 }
 
 // poll takes the ready events of an instance without blocking.

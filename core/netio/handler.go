@@ -114,6 +114,7 @@ type PollBatch struct {
 	Deferred outbox.Deferred
 
 	size    int            // number of connections
+	busy    bool           // the poller has enough to do, and many connections share the cost of a wake-up
 	turn    *runqueue.Turn // nil unless it has been offered tasks
 	handOff func()         // continues the batch on another goroutine
 	// workDeadline is the time of the work slots from which all work is heavy. It is 0 until the first work.

@@ -21,6 +21,8 @@ const (
 	soleBatches = 64
 	soleGap     = 2 * time.Millisecond
 	solePeriod  = 200 * time.Millisecond
+	// soleBatchesAgain replaces soleBatches after that period, until the connection is not alone.
+	soleBatchesAgain = 8
 	// busyBatches is the number of busy poll batches after which a connection leaves the runtime's poller.
 	busyBatches = 64
 )

@@ -5,6 +5,8 @@ package netio
 import (
 	"math"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/runqueue"
 )
 
 // Values of rawSocket.pollState.
@@ -129,12 +131,12 @@ func (s *rawSocket) continueSole() {
 		if t == nil {
 			break
 		}
-		if !t.Run(func() { go s.continueSole() }) {
+		if !t.Run(runqueue.Duty{Resume: s.continueSole}) {
 			return
 		}
 	}
 	s.setReadDeadline(time.Time{})
-	s.load.solePolls = 0
+	s.load.solePolls = soleBatches - soleBatchesAgain
 	if s.ended {
 		s.finish()
 	} else if !s.join() {

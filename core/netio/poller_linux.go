@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/descriptors"
 	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 )
 
 // Bounds of a poll batch's capacity, in connections. More processors mean smaller batches.
@@ -117,13 +118,13 @@ type worker struct {
 	events  [maxBatchSize]syscall.EpollEvent
 	sockets [maxBatchSize]*rawSocket // by event
 	next    int                      // index of the next socket to serve
-	resume  func()                   // continues run on a new goroutine
+	duty    runqueue.Duty
 }
 
 // start runs w, which first serves the batch it has.
 func (p *poller) start(w *worker, leader bool) {
 	w.poller, w.leader, w.batch.handOff = p, leader, w.handOff
-	w.resume = func() { go w.run() }
+	w.duty = runqueue.Duty{Resume: w.run, Shared: true}
 	p.active.Add(1)
 	go w.run()
 }
@@ -136,7 +137,7 @@ func (w *worker) run() {
 			detached.run()
 			return
 		}
-		if t := w.batch.takeTurn(); t != nil && !t.Run(w.resume) {
+		if t := w.batch.takeTurn(); t != nil && !t.Run(w.duty) {
 			return
 		}
 		if !w.leader || !w.poll() {
@@ -153,10 +154,14 @@ func (w *worker) run() {
 // poll waits for the next batch, and reports false when the poller is closed.
 func (w *worker) poll() bool {
 	p := w.poller
-	if w.next, w.batch.size = 0, p.epoll.wait(w.events[:p.batchSize]); w.batch.size == 0 {
+	n, busy := p.epoll.wait(w.events[:p.batchSize])
+	if n == 0 {
 		return false
 	}
+	w.next = 0
+	w.batch.size = n
 	w.batch.workDeadline = 0
+	w.batch.busy = busy
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range w.batch.size {
@@ -185,6 +190,7 @@ func (w *worker) handOff() {
 	w.batch.takeTurn().End()
 	rest := new(worker)
 	rest.batch.workDeadline = w.batch.workDeadline
+	rest.batch.busy = w.batch.busy
 	rest.batch.size = copy(rest.sockets[:], w.sockets[w.next:w.batch.size])
 	copy(rest.events[:], w.events[w.next:w.batch.size])
 	w.batch.size = w.next

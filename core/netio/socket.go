@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/netio/outbox"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 )
 
 // socket reads and writes one connection.
@@ -66,7 +67,7 @@ func newPortableSocket(conn net.Conn) *portableSocket {
 }
 
 func (s *portableSocket) serve(h Handler, in input, end func(err error)) {
-	handOff := func() { go s.serve(h, in, end) }
+	duty := runqueue.Duty{Resume: func() { s.serve(h, in, end) }}
 	for {
 		ended, err := s.readOnce(h, in)
 		t := h.Link().takeTurn()
@@ -77,7 +78,7 @@ func (s *portableSocket) serve(h Handler, in input, end func(err error)) {
 			return
 		}
 		in.Shrink()
-		if !t.Run(handOff) {
+		if !t.Run(duty) {
 			return
 		}
 	}

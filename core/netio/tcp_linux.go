@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/netio/outbox"
 	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/base/runqueue"
 )
 
 var rawSockets = fastpath.Enabled("raw-sockets")
@@ -86,9 +87,9 @@ func (s *rawSocket) continueRun() {
 			s.finish()
 			return
 		case s.mayJoin() && s.join():
-			t.Run(nil)
+			t.Run(runqueue.Duty{})
 			return
-		case !t.Run(func() { go s.continueRun() }):
+		case !t.Run(runqueue.Duty{Resume: s.continueRun}):
 			return
 		}
 	}

@@ -4,10 +4,6 @@ import (
 	"github.com/trellismq/trellis/internal/base/runqueue"
 )
 
-// maxLendingBatch is the largest poll batch that takes tasks. A larger one shares the cost of a wake-up among many
-// connections, and says that the poller has enough to do.
-const maxLendingBatch = 8
-
 // Turn implements [outbox.Lender]. Its tasks run after the read, or after the poll batch. Nothing of the connection is
 // in use by then, so another goroutine can go on reading if they block.
 func (l *Link) Turn(w *runqueue.Watchdog) *runqueue.Turn {
@@ -15,7 +11,7 @@ func (l *Link) Turn(w *runqueue.Watchdog) *runqueue.Turn {
 	switch {
 	case l.work.state == outsideBatch: // no socket is going to run a new turn
 		return l.turn
-	case l.batch != nil && l.batch.size > maxLendingBatch:
+	case l.batch != nil && l.batch.busy:
 		return nil
 	case l.batch != nil:
 		own = &l.batch.turn

@@ -193,6 +193,10 @@ func (p *publisher) submitInTurn() {
 	case p.stream.Config().AllowCounter: // their totals may have to be read
 		t.Leave()
 	}
+	// What arrives during a sync then shares the next one. Only a consumer with a backlog would notice the delay.
+	if !p.stream.consumers.CatchesUp() {
+		p.stream.inbox().HoldInput()
+	}
 	p.batch.Turn = t
 	p.submit()
 }

@@ -29,6 +29,8 @@ type Lender interface {
 type turnState struct {
 	watchdog    *runqueue.Watchdog // nil unless RunInTurns was called
 	drain       runqueue.Task
+	release     runqueue.Task
+	holds       bool           // see Outbox.HoldInput; only the writing goroutine uses it
 	current     *runqueue.Turn // see Outbox.Turn; only the writing goroutine uses it
 	last        *runqueue.Turn
 	suspect     int // turns for which another overdue one causes a pause
@@ -38,12 +40,15 @@ type turnState struct {
 // RunInTurns has light input drained by its sender, in the turn of that. It is for inboxes, and must precede any input.
 func (o *Outbox) RunInTurns(w *runqueue.Watchdog) {
 	if runToCompletion {
-		o.inbox.turns = turnState{watchdog: w, drain: o.drainInTurn}
+		o.inbox.turns = turnState{watchdog: w, drain: o.drainInTurn, release: o.releaseFromTurn}
 	}
 }
 
 // Turn returns the turn in which the transport is being written, or nil. Only the transport's Write may call it.
 func (o *Outbox) Turn() *runqueue.Turn { return o.inbox.turns.current }
+
+// HoldInput keeps further input queued until that turn has done its tasks. Only the transport's Write may call it.
+func (o *Outbox) HoldInput() { o.inbox.turns.holds = true }
 
 // takesTurnLocked reports whether the queue is to be drained in a turn.
 func (o *Outbox) takesTurnLocked() bool {
@@ -81,7 +86,7 @@ func (o *Outbox) isLightLocked() bool {
 // startInTurnLocked has the queue drained in the turn of a lender, or else in one of a new goroutine.
 func (o *Outbox) startInTurnLocked(lender Lender) {
 	s := &o.inbox.turns
-	if lender == nil || !lender.Turn(s.watchdog).Post(s.drain) {
+	if !lender.Turn(s.watchdog).Post(s.drain) {
 		s.watchdog.Go(s.drain)
 	}
 }
@@ -97,6 +102,7 @@ func (o *Outbox) drainInTurn(t *runqueue.Turn) {
 	}
 	s := &o.inbox.turns
 	s.current = t
+	s.holds = false
 	s.last = t
 	for end := o.mu.written + o.mu.pending; o.mu.written < end && !o.mu.discard; {
 		_, err := o.writeHeadLocked(o.transport.Write)
@@ -107,8 +113,17 @@ func (o *Outbox) drainInTurn(t *runqueue.Turn) {
 		}
 	}
 	s.current = nil
-	o.handOffLocked((*runningTurn)(t))
+	isHeld := s.holds && t.Hold(s.release)
+	if !isHeld {
+		o.handOffLocked((*runningTurn)(t))
+	}
 	o.mu.Unlock()
+}
+
+func (o *Outbox) releaseFromTurn(t *runqueue.Turn) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.handOffLocked((*runningTurn)(t))
 }
 
 // runningTurn is a turn as a [Lender].

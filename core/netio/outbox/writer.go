@@ -31,7 +31,7 @@ func (o *Outbox) handOffLocked(lender Lender) {
 		o.endWritingLocked()
 		return
 	}
-	if o.takesTurnLocked() {
+	if lender != nil && o.takesTurnLocked() {
 		o.startInTurnLocked(lender)
 		return
 	}

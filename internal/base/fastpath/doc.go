@@ -37,6 +37,6 @@
 //	usual-rmsg               RMSG or LMSG, no queues or headers        the general parser
 //	stan-deliver-from-batch  a subscription is caught up               a read of the store
 //
-// A stream stops running to completion for a second if it has held up its senders for over 4 ms twice in 100 turns.
+// A stream stops running to completion for a second if it has held up its senders for over 10 ms twice in 100 turns.
 // An inline get reads no store that may be on another machine, or whose last two reads took a millisecond each.
 package fastpath

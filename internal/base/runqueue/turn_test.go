@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func TestTasksRunInOrderAndWritesLast(t *testing.T) {
@@ -21,12 +23,31 @@ func TestTasksRunInOrderAndWritesLast(t *testing.T) {
 			turn.Go(func(*Turn) { order = append(order, "caused") })
 		})
 		turn.Go(func(*Turn) { order = append(order, "second") })
-		keepsDuty := turn.Run(func() { t.Error("a short turn was handed over") })
+		keepsDuty := turn.Run(Duty{Resume: func() { t.Error("a short turn was handed over") }})
 		if want := []string{"first", "second", "caused", "write"}; !keepsDuty || !slices.Equal(order, want) {
 			t.Errorf("keeps its duty: %v; order %q, want %q", keepsDuty, order, want)
 		}
 		if turn.Post(func(*Turn) {}) {
 			t.Error("an ended turn takes a task")
+		}
+	})
+}
+
+func TestHeldInputFollowsTheWritesOnTheSameGoroutine(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var order []string
+		turn := new(Watchdog).Begin()
+		turn.Hold(func(turn *Turn) { turn.Go(func(*Turn) { order = append(order, "next input") }) })
+		turn.Go(func(turn *Turn) {
+			turn.Expect(maxOwnWait)
+			time.Sleep(maxOwnWait)
+			order = append(order, "sync")
+			turn.AtEnd(func() { order = append(order, "write") })
+		})
+		turn.Run(Duty{})
+		if want := []string{"sync", "write", "next input"}; !slices.Equal(order, want) {
+			t.Errorf("order %q, want %q", order, want)
 		}
 	})
 }
@@ -39,7 +60,7 @@ func TestTurnTakesOnlyAFewTasks(t *testing.T) {
 		for wide.Post(func(*Turn) {}) {
 			queued++
 		}
-		wide.Run(nil)
+		wide.Run(Duty{})
 		long, ran := w.Begin(), 0
 		var again Task
 		again = func(turn *Turn) {
@@ -47,7 +68,7 @@ func TestTurnTakesOnlyAFewTasks(t *testing.T) {
 			turn.Post(again)
 		}
 		long.Post(again)
-		long.Run(nil)
+		long.Run(Duty{})
 		if queued != maxQueued || ran != maxTasks {
 			t.Errorf("%d tasks at once and %d in a row, want %d and %d", queued, ran, maxQueued, maxTasks)
 		}
@@ -57,19 +78,45 @@ func TestTurnTakesOnlyAFewTasks(t *testing.T) {
 func TestGoroutineThatEndsAnAnnouncedWaitDoesTheRest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var handedOff, done bool
+		var handedOff atomic.Bool
+		var done bool
 		turn := new(Watchdog).Begin()
 		turn.Go(func(turn *Turn) {
 			turn.Leave()
 			time.Sleep(time.Second)
 			turn.Go(func(*Turn) { done = true })
 		})
-		keepsDuty := turn.Run(func() { handedOff = true })
-		if keepsDuty || !handedOff || !done || turn.Overdue() {
+		keepsDuty := turn.Run(Duty{Resume: func() { handedOff.Store(true) }})
+		if keepsDuty || !handedOff.Load() || !done || turn.Overdue() {
 			t.Errorf("keeps its duty: %v, handed off: %v, done: %v, overdue: %v",
-				keepsDuty, handedOff, done, turn.Overdue())
+				keepsDuty, handedOff.Load(), done, turn.Overdue())
 		}
 	})
+}
+
+func TestExpectedWaitHandsOverWhatItWouldHoldUp(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		expected, actual  time.Duration
+		shared, keepsDuty bool
+	}{
+		{expected: quickWait, shared: true, keepsDuty: true},
+		{expected: 2 * quickWait, shared: true},
+		{expected: maxOwnWait, keepsDuty: true},
+		{expected: 2 * maxOwnWait},
+		{expected: maxOwnWait, actual: time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			turn := new(Watchdog).Begin()
+			turn.Go(func(turn *Turn) {
+				turn.Expect(c.expected)
+				time.Sleep(c.actual)
+			})
+			if kept := turn.Run(Duty{Resume: func() {}, Shared: c.shared}); kept != c.keepsDuty || turn.Overdue() {
+				t.Errorf("%+v: keeps its duty: %v, overdue: %v", c, kept, turn.Overdue())
+			}
+		})
+	}
 }
 
 // action is one step of a generated task.
@@ -80,14 +127,14 @@ type action struct {
 }
 
 func drawTask(t *rapid.T, depth int) (task []action) {
-	kinds := []string{"write", "sleep", "leave", "end"}
+	kinds := []string{"write", "sleep", "leave", "end", "expect", "hold"}
 	if depth > 0 {
 		kinds = append(kinds, "post", "post", "post", "await")
 	}
 	for range rapid.IntRange(0, 6).Draw(t, "actions") {
 		a := action{kind: rapid.SampledFrom(kinds).Draw(t, "kind")}
 		switch a.kind {
-		case "sleep":
+		case "sleep", "expect":
 			a.sleep = rapid.SampledFrom([]time.Duration{time.Microsecond, watchInterval, time.Minute}).Draw(t, "time")
 		case "post", "await":
 			a.task = drawTask(t, depth-1)
@@ -119,6 +166,13 @@ func (l *ledger) perform(turn *Turn, task []action) {
 			turn.AtEnd(l.expect())
 		case "sleep":
 			time.Sleep(a.sleep)
+		case "expect":
+			turn.Expect(a.sleep / 10)
+		case "hold":
+			release := l.expect()
+			if !turn.Hold(func(*Turn) { release() }) {
+				release()
+			}
 		case "leave":
 			turn.Leave()
 		case "end":
@@ -141,7 +195,7 @@ func (l *ledger) perform(turn *Turn, task []action) {
 // goroutine goes on with each duty.
 func TestNothingIsLostOrHeldUpWhereverTasksBlock(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		var tasks [][]action
 		for range rapid.IntRange(1, 4).Draw(t, "turns") {
 			tasks = append(tasks, drawTask(t, 3))
@@ -153,7 +207,7 @@ func TestNothingIsLostOrHeldUpWhereverTasksBlock(t *testing.T) {
 				go func() {
 					turn, resume := w.Begin(), l.expect()
 					turn.Go(func(turn *Turn) { l.perform(turn, task) })
-					if turn.Run(resume) {
+					if turn.Run(Duty{Resume: resume}) {
 						resume()
 					}
 				}()

@@ -6,7 +6,7 @@ import (
 )
 
 // watchInterval is the time between two checks. A turn is overdue at the second check that finds it.
-const watchInterval = 4 * time.Millisecond
+const watchInterval = 10 * time.Millisecond
 
 // Watchdog hands over the turns that last too long. It uses real time, and its timer runs only while there are turns.
 // A timer for each turn would wake a thread, which is what turns save. The zero value is ready for use.
@@ -29,6 +29,7 @@ func (w *Watchdog) Begin() *Turn {
 	t := &Turn{watchdog: w}
 	t.tasks = t.taskSpace[:0]
 	t.writes = t.writeSpace[:0]
+	t.holds = t.holdSpace[:0]
 	return t
 }
 

@@ -24,7 +24,7 @@ func BenchmarkAppend(b *testing.B) {
 				turn := watchdog.Begin()
 				batch.Turn = turn
 				h.stream.Append(batch)
-				turn.Run(nil)
+				turn.Run(runqueue.Duty{})
 				batch = <-h.frontend.settled
 				batch.Reset()
 			}

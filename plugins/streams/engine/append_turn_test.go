@@ -41,7 +41,7 @@ func appendInTurns(t *testing.T, driver string) {
 		b, turn := one(), watchdog.Begin()
 		b.Turn = turn
 		s.Append(b)
-		turn.Run(nil)
+		turn.Run(runqueue.Duty{})
 	}
 	for seq := uint64(1); seq <= 20; seq++ {
 		synctest.Wait() // only an idle store commits on the caller's goroutine

@@ -147,7 +147,7 @@ type Batch struct {
 	// and the others ErrChain. Seq, Time, Chain and Bookmark of the messages are ignored.
 	Whole bool
 	// Turn is that of the caller of Append, or nil. The commit and all that follows run in it if they can. During
-	// Frontend.Settled it is the turn of that call.
+	// Frontend.Settled it is the turn of that call, if deliveries may follow in that.
 	Turn *runqueue.Turn
 
 	free   []byte // the unused end of memory

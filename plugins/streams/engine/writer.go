@@ -166,17 +166,12 @@ func (w *writer) sendLocked(wb *writeBatch) bool {
 	return true
 }
 
-// quickCommit is the longest commit that is no wait: it takes about as long as a write to the page cache can.
-const quickCommit = 50 * time.Microsecond
-
 // commitInTurnLocked runs a commit that the store has left to the submitter. If that is going to wait, as for a sync,
-// the turn is handed over first. The goroutine that ends the wait then still does the rest.
+// the turn may be handed over first. The goroutine that ends the wait then still does the rest.
 func (w *writer) commitInTurnLocked(t *runqueue.Turn, commit func()) {
 	batchTime := w.stream.store.batchTime
 	t.Go(func(t *runqueue.Turn) {
-		if batchTime() > quickCommit {
-			t.Leave()
-		}
+		t.Expect(batchTime())
 		commit()
 	})
 }
@@ -220,7 +215,10 @@ func (w *writer) complete(group commitGroup) {
 		appends = append(appends, e.Batch.appends...)
 	}
 	for _, b := range appends {
-		b.Turn = group.Turn
+		b.Turn = nil
+		if s.consumers.listening() { // their deliveries may share a write with the responses
+			b.Turn = group.Turn
+		}
 	}
 	if len(appends) > 0 {
 		s.frontend.Settled(appends)

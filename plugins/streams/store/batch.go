@@ -297,18 +297,21 @@ const (
 	batchTimeWeight = 8
 )
 
-// BatchTime returns a moving average of the driver's time for a batch, or 0 before the first.
+// BatchTime returns the driver's time for the quicker of the last two timed batches, or 0 before the first. A single
+// slow one says little: its thread may have lost the processor.
 func (s *Store) BatchTime() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.batchTime
+	return min(s.lastBatchTimes[0], s.lastBatchTimes[1])
 }
 
 func (s *Store) recordBatchTimeLocked(took time.Duration) {
 	if s.batchTime == 0 {
 		s.batchTime = took
+		s.lastBatchTimes = [2]time.Duration{took, took}
 		return
 	}
+	s.lastBatchTimes = [2]time.Duration{s.lastBatchTimes[1], took}
 	s.batchTime += (took - s.batchTime) / batchTimeWeight
 }
 

@@ -107,6 +107,7 @@ type Store struct {
 	drainers       sync.WaitGroup        // the goroutines that call the driver; Close waits for them
 	counts         Counts                // since the store was opened
 	batchTime      time.Duration         // a moving average of the driver's time for a batch
+	lastBatchTimes [2]time.Duration      // of the latest timed batches
 	stall          stallWatch            // detects a driver that neither completes batches nor fails them
 	reach          reachWatch            // unused unless the store is shared
 	durable        position              // position of the last completed durable batch

@@ -159,6 +159,7 @@ func (c *Consumer) assignDeliveries(deliveries []engine.Delivery, now int64) (un
 	}
 	if len(deliveries) > 0 {
 		c.deliveredAt = now
+		c.set.noteRemaining(deliveries[len(deliveries)-1].Remaining, now)
 	}
 	if c.pull != nil && c.env.Broker.MayWithhold() {
 		c.pull.ExpectWithheld()

@@ -74,6 +74,7 @@ type Set struct {
 	withheldOnce sync.Once    // subscribes to the reports of withheld messages
 	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing
 	suspended    atomic.Bool  // no consumer delivers, because the leadership is about to move
+	catchUpUntil atomic.Int64 // see CatchesUp; 0 before the first backlog
 	hasStopped   atomic.Bool  // see ExpectReload
 
 	retentionMu wait.RWMutex // read-locked during the request of a mirror or source; see RetentionChange
