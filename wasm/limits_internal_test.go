@@ -68,7 +68,7 @@ func TestStateIsChargedWhatItUses(t *testing.T) {
 					return nil, err
 				}
 				s.stateLease = a.NewLease()
-				i := &instance{hostState: s, memory: memory}
+				i := &instance{hostState: s, memory: memory, calling: t.Context()}
 				for n := range keys {
 					length := copy(memory.Bytes, fmt.Sprint(n))
 					stack := []uint64{0, uint64(length), 0, size}
