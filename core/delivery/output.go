@@ -91,7 +91,6 @@ func (o *output) flush() {
 	o.writeAll()
 	o.unpinAll()
 	o.size = 0
-	o.crowds.messages = 0
 	o.pacing.EndFlush()
 }
 
@@ -284,6 +283,7 @@ func (o *output) clearScratch() {
 		*o.view = Message{}
 	}
 	o.renamed.name = nil
+	o.crowds.messages = 0
 }
 
 // refersToClosed reports whether a target of the staging areas has been closed.
