@@ -74,8 +74,9 @@ func (n *network) addLeafs(t *testing.T, c *testcluster.Cluster, hub string) {
 }
 
 func (n *network) addSuperCluster(c *testcluster.Cluster) {
-	near := c.ReserveCluster("near", 2, testcluster.Settings{Config: commonConfig("") + "jetstream {}\n"})
-	far := c.ReserveCluster("far", 1, testcluster.Settings{Config: commonConfig("")})[0]
+	const everything = `publish: ">", subscribe: ">"`
+	near := c.ReserveCluster("near", 2, testcluster.Settings{Config: commonConfig(everything) + "jetstream {}\n"})
+	far := c.ReserveCluster("far", 1, testcluster.Settings{Config: commonConfig(everything)})[0]
 	near[0].Settings.Config += "server_tags: " + streamTag
 	near[0].Settings.Cluster = `permissions { import { deny: "p.*.closed" }, export { deny: "p.*.closed" } }`
 	far.Settings.Gateways = []string{testcluster.Remote(near[0])}
