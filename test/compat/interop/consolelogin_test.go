@@ -45,10 +45,18 @@ func TestConsoleLoginsInChromium(t *testing.T) {
 			site.servers[name].Kill()
 		case "start":
 			site.start(name)
-		case "remove": // the user clerk
-			site.servers[name].Reload(strings.Replace(site.options[name].Config, "user: clerk", "user: successor", 1))
+		case "remove": // from all servers, or else doctor finds that they differ
+			for _, n := range []string{"n1", "n2", "n3"} {
+				site.options[n] = withoutUser(site.options[n], name)
+				site.servers[n].Reload(site.options[n].Config)
+			}
 		}
 	})
+}
+
+func withoutUser(o server.Options, user string) server.Options {
+	o.Config = strings.Replace(o.Config, "user: "+user, "user: successor", 1)
+	return o
 }
 
 // loginSite is the JetStream cluster n1 to n3, and the server "jwt" in operator mode. The entries "creds" and "seed" of

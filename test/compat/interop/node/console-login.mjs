@@ -230,7 +230,7 @@ async function confinesARestrictedUser(page) {
   await act(page, button(page, "Purge…"), {}, "Purge");
   await see(page, "dialog [role=alert]", "Permissions Violation");
 
-  await order("remove n1");
+  await order("remove clerk");
   await see(page, "[role=alert]", "Your session has ended");
   await page.locator("dialog").waitFor({ state: "detached" });
   assert.equal(await page.locator("details.message").count(), 0);
