@@ -5,18 +5,20 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/proto"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 	"github.com/trellismq/trellis/sdk/storage"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 )
 
 // ask requests the manifest of the plugin at an endpoint. An error is an outage: the configuration may well be right.
@@ -29,6 +31,10 @@ func ask(ctx context.Context, where endpoint, p timing) (artefact.Manifest, erro
 	}
 	defer c.close()
 	m, err := where.manifest(ctx, c)
+	if errors.Is(err, context.DeadlineExceeded) && deadlinePassed(ctx) { // the plugin has noticed that first
+		<-ctx.Done()
+		err = context.Cause(ctx)
+	}
 	if err != nil {
 		return artefact.Manifest{}, outage.Mark(err)
 	}
