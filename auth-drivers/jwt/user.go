@@ -83,7 +83,7 @@ func (a *authenticator) presentedClaims(attempt *auth.Attempt) (user *jwt.UserCl
 	return nil, ""
 }
 
-// checkTimes checks that user claims are in force.
+// checkTimes refuses a user JWT that has expired, or is not valid yet.
 func checkTimes(user *jwt.UserClaims, now time.Time) (auth.Verdict, bool) {
 	switch {
 	case user.Expires != 0 && user.Expires <= now.Unix():
