@@ -22,7 +22,7 @@ const (
 
 var (
 	memoryOption = option.Size("memory").Default(64 << 20).Unit("bytes").
-			Doc("Maximum memory of one instance.").
+			Doc("Maximum memory of one instance. For a script, the default grows with the size of the message.").
 			Check(func(n *option.Node, v int64) {
 			if v < pageSize || v > maxMemory {
 				n.Errorf("memory: %d bytes, expected 64K to 4G", v)
@@ -45,7 +45,8 @@ var (
 			}
 		})
 	timeoutOption = option.Duration("timeout").Default(2 * time.Second).
-			Doc("Timeout of a call, for modules that use host functions.")
+			Doc("Timeout of a call, for modules that use host functions. " +
+			"For a script, the default grows with the size of the message.")
 	limitsTable  = option.NewTable(memoryOption, fuelOption, instancesOption, timeoutOption)
 	limitsOption = option.Block("limits", limitsTable).Doc("Resource limits of the module.")
 )

@@ -65,6 +65,9 @@ type Sync struct {
 	Interval time.Duration
 }
 
+// syncAlways is the default. As in nats-server, "always" leaves the interval at two minutes.
+var syncAlways = Sync{Always: true, Interval: 2 * time.Minute}
+
 // String returns "always" or the interval.
 func (s Sync) String() string {
 	if s.Always {
@@ -126,9 +129,10 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 		Refused("JetStreamCipher").
 		Doc("Encryption cipher: chacha or aes."),
 		func(j *JetStream) *Cipher { return &j.Cipher }),
-	option.Into(option.Custom("sync_interval", "duration or always", readSync).Alias("sync").Default(Sync{Interval: 2 * time.Minute}).
+	option.Into(option.Custom("sync_interval", "duration or always", readSync).Alias("sync").Default(syncAlways).
 		Refused("SyncInterval").
-		Doc("Interval between syncs to disk."),
+		Doc("When the store in store_dir syncs to disk: always before an acknowledgement, or at this interval. "+
+			"The default of nats-server is 2m."),
 		func(j *JetStream) *Sync { return &j.Sync }),
 	option.Into(option.Text("extension_hint").
 		Refused("JetStreamExtHint").
@@ -260,7 +264,7 @@ func readLostVolume(n *option.Node) string {
 
 func readSync(n *option.Node) Sync {
 	if n.Kind() == option.String && strings.EqualFold(n.Value.Text, "always") {
-		return Sync{Always: true, Interval: 2 * time.Minute}
+		return syncAlways
 	}
 	d, err := n.Seconds()
 	switch {
