@@ -12,7 +12,7 @@ import (
 
 func TestTheManualHasThePhasesOfAShutdownWithTheirLimits(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/reference/shutdown.md")
+	page, err := os.ReadFile("../../docs/guides/daemon/shutdown.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,8 +1,8 @@
 // Command apidiff fails when the exported Go API is incompatible with that of the last release.
 //
-// It applies the rules of golang.org/x/exp/apidiff to the packages that docs/reference/embedding.md lists, and calls
-// the types of all other packages internal. The released API is read from released.zip, so no git history is needed.
-// It also fails if:
+// It applies the rules of golang.org/x/exp/apidiff to the packages that docs/guides/daemon/embedding.md lists, and
+// calls the types of all other packages internal. The released API is read from released.zip, so no git history is
+// needed. It also fails if:
 //
 //   - an alias of an internal type loses or changes a member, or an internal type in one of its fields does;
 //   - a name that was not released mentions an internal type;

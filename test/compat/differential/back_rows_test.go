@@ -71,7 +71,7 @@ var backRows = map[string][]backRow{
 		withReason(ofConnections, "In Trellis, the handshake", "Even after a protocol error", "A compressed message",
 			"`/leafnode` without", "The `mqtt` sub-protocol", "If the `websocket` block has the only login"),
 	},
-	"gateways.md": {
+	"../guides/clusters/gateways.md": {
 		withReason(ofConnections, "The [limits of routes]", "Trellis implements only", "If the other side of a gateway",
 			"A server learns at most", "A server remembers the"),
 		withReason(ofResponses, "`trellis top`"),

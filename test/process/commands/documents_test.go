@@ -72,7 +72,7 @@ func TestPages(t *testing.T) {
 	t.Parallel()
 	for _, pages := range [][]string{
 		{"tutorial.md"},
-		{"guides/auth/account-server.md", "reference/account-server.md"},
+		{"guides/auth/account-server.md"},
 		{"guides/auth/leases.md"},
 		{"guides/auth/subjects.md"},
 		{"guides/clusters/README.md"},

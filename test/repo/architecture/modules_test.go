@@ -108,7 +108,7 @@ func TestModuleLinksOnlyThoseThatItNeeds(t *testing.T) {
 func TestModulesOnThePublicContractImportOnlyPromisedPackages(t *testing.T) {
 	t.Parallel()
 	graph := graphOf(packages(t))
-	page, err := os.ReadFile(filepath.Join(root(t), "docs", "reference", "embedding.md"))
+	page, err := os.ReadFile(filepath.Join(root(t), "docs", "guides", "daemon", "embedding.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
