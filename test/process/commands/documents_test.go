@@ -71,7 +71,6 @@ func TestPages(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	t.Parallel()
 	for _, pages := range [][]string{
-		{"tutorial.md"},
 		{"guides/auth/account-server.md"},
 		{"guides/auth/leases.md"},
 		{"guides/auth/subjects.md"},

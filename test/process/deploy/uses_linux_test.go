@@ -104,6 +104,44 @@ func expectTenantPrefix(t *testing.T, nc *nats.Conn) {
 	natsgo.Expect(t, sub, "ACME.orders.new", "tea")
 }
 
+// bootAfterGoInstall starts a machine whose program is in the user's own folder. That user is root, and needs no sudo.
+func bootAfterGoInstall(t *testing.T) *machine {
+	t.Helper()
+	m := boot(t)
+	m.run("mkdir -p /tmp/home/go/bin && mv /usr/local/bin/trellis /tmp/home/go/bin")
+	m.prelude = `export USER=root PATH="$PATH:/tmp/home/go/bin"; sudo() { "$@"; }; set -e`
+	return m
+}
+
+func TestReadmeRunsTheDaemonUnderSystemd(t *testing.T) {
+	long(t)
+	need(t, "systemd-sysusers")
+	t.Parallel()
+	m := bootAfterGoInstall(t)
+	m.expect(codeBlock(t, readme, "Run the server", "systemctl enable"), "...\n"+`{"status":"ok"}`)
+	m.run("systemctl reload trellis && " + createOrders)
+	m.expect("trellis request -raw orders.new tea", `{"stream":"ORDERS","seq":1}`)
+}
+
+// Package test/process/projects follows the tutorial up to this step.
+func TestTutorialRunsTheDaemonUnderSystemd(t *testing.T) {
+	long(t)
+	need(t, "systemd-run")
+	t.Parallel()
+	const page = "docs/tutorial.md"
+	m := bootAfterGoInstall(t)
+	m.write("/tmp/home/door.ts", codeBlock(t, page, "Write an auth plugin", "// door.ts"))
+	config := ""
+	for _, heading := range []string{
+		"Start a server", "Swap the storage", "Write an auth plugin", "Deploy a subject transform as WASM",
+	} {
+		config += codeBlock(t, page, heading, "server.conf\n")
+	}
+	m.write("/tmp/home/server.conf", config)
+	commands := codeBlock(t, page, "Run it as a daemon", "systemd-run")
+	m.expect("cd /tmp/home\n"+commands, "...\nAll is well on 1 server...")
+}
+
 func TestInstalledPackageRunsTheDaemon(t *testing.T) {
 	long(t)
 	need(t, "openssl", "curl", "logrotate")

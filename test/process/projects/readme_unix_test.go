@@ -33,6 +33,8 @@ var (
 	fencedBlock = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")
 	// fileComment is the first line of a block that the reader saves.
 	fileComment = regexp.MustCompile(`^(?:#|//) (add to )?(\w+\.\w+)\n`)
+	// excerptComment is the first line of a block that shows a part of a file. "// ..." stands for omitted lines.
+	excerptComment = regexp.MustCompile(`^// from (\S+)\n`)
 	// serverCommand keeps running in its terminal.
 	serverCommand = regexp.MustCompile(`^(?:\(cd (\w+) && )?trellis -c ([\w.]+)\)?$`)
 )
@@ -47,12 +49,17 @@ type reader struct {
 	seen     *nats.Subscription
 }
 
-// typeReadme follows the selected sections. Package examples and .ci/run have the go commands above them.
-func typeReadme(t *testing.T, selected func(section string) bool) {
+func newReader(t *testing.T) *reader {
 	installed.Need(t, "bash")
-	t.Parallel()
 	r := &reader{t: t, dir: shortdir.New(t), programs: t.TempDir()}
 	r.must(os.Symlink(server.Binary(t), filepath.Join(r.programs, "trellis")))
+	return r
+}
+
+// typeReadme follows the selected sections. Package examples and .ci/run have the go commands above them.
+func typeReadme(t *testing.T, selected func(section string) bool) {
+	t.Parallel()
+	r := newReader(t)
 	source, err := gotool.ModuleRoot()
 	r.must(err)
 	r.must(os.Symlink(filepath.Join(source, "examples"), filepath.Join(r.dir, "examples")))
@@ -79,18 +86,16 @@ func (r *reader) must(err error) {
 func (r *reader) follow(section string) {
 	for _, block := range fencedBlock.FindAllStringSubmatch(section, -1) {
 		language, text := block[1], block[2]
-		switch file := fileComment.FindStringSubmatch(text); {
-		case language == "mermaid": // a diagram, which the reader does not type
+		switch {
+		case strings.HasPrefix(text, "sudo "): // test/process/deploy runs that one under systemd
 		case language == "sh":
 			for command := range strings.Lines(strings.ReplaceAll(text, "\\\n", "")) {
 				r.enter(strings.TrimSpace(command))
 			}
-		case file != nil:
-			path := filepath.Join(r.dir, file[2])
-			if file[1] != "" {
-				text = readText(r.t, path) + text
-			}
-			r.must(os.WriteFile(path, []byte(text), 0o600))
+		case fileComment.MatchString(text):
+			r.save(text)
+		case excerptComment.MatchString(text):
+			r.compareExcerpt(text)
 		case !strings.Contains(text, "example.com"): // test/process/auth runs that one against a web service
 			r.t.Errorf("this block names no file:\n%s", text)
 		}
@@ -103,6 +108,30 @@ func (r *reader) follow(section string) {
 		r.t.Fatalf("the server exits with %d", code)
 	}
 	r.server = nil
+}
+
+// save writes a block to the file in its first line.
+func (r *reader) save(block string) {
+	file := fileComment.FindStringSubmatch(block)
+	path := filepath.Join(r.dir, file[2])
+	if file[1] != "" {
+		block = readText(r.t, path) + block
+	}
+	r.must(os.WriteFile(path, []byte(block), 0o600))
+}
+
+// compareExcerpt checks that the file in a block's first line has the block's code, whatever its indentation.
+func (r *reader) compareExcerpt(block string) {
+	comment := excerptComment.FindStringSubmatch(block)
+	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+	rest := words(readText(r.t, filepath.Join(r.dir, comment[1])))
+	for part := range strings.SplitSeq(strings.TrimPrefix(block, comment[0]), "// ...\n") {
+		_, after, found := strings.Cut(rest, words(part))
+		if !found {
+			r.t.Errorf("%s lacks:\n%s", comment[1], part)
+		}
+		rest = after
+	}
 }
 
 // enter runs a command, and checks its result. Only the server's port is replaced.
@@ -196,7 +225,7 @@ var readmeResults = map[string]func(r *reader){
 			r.t.Errorf("a negative total gets %v %s", m.Header, m.Data)
 		}
 	},
-	"trellis -c deploy.conf":  func(r *reader) { r.watch("app:secret", "*.events.>") },
+	"trellis -c deploy.conf":  func(r *reader) { r.watch("", "*.events.>") },
 	`"tenant":"acme"`:         func(r *reader) { r.expectTenant("ACME") },
 	`"tenant":"globex"`:       func(r *reader) { r.expectTenant("GLOBEX") },
 	"trellis plugin rollback": func(r *reader) { r.expectTenant("ACME") },

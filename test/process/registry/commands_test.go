@@ -290,9 +290,12 @@ func TestGuideDeploysWithOneCommand(t *testing.T) {
 	t.Parallel()
 	w := newWorkspace(t)
 	w.write("redact.wasm", readSource(t, redactModule))
-	s := server.Start(t, server.Options{Config: blocks(t, "README.md", "Deploy a WASM transform", "nats")[0]})
+	const page = "docs/guides/transforms/deploy.md"
+	_, typed, _ := strings.Cut(blocks(t, page, "Allowing deployments", "console")[0], "<<'END'")
+	typed, _, _ = strings.Cut(typed, "\n> END")
+	s := server.Start(t, server.Options{Config: strings.ReplaceAll(typed, "\n> ", "\n")})
 	w.env = append(w.env, "NATS_URL="+s.URL("ci:deploy"))
-	deploy, _, _ := strings.Cut(blocks(t, "docs/guides/transforms/deploy.md", "Commands", "sh")[0], "\n")
+	deploy, _, _ := strings.Cut(blocks(t, page, "Commands", "sh")[0], "\n")
 	w.run(deploy).succeeds("Deployed ")
 	w.run("trellis plugin remove -s " + s.URL("app:secret") + " redact").fails("ermission")
 

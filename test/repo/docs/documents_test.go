@@ -101,10 +101,11 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	indexed := regexp.MustCompile(`^docs/((?:guides|plugins|reference|design)/.*)`)
+	indexed := regexp.MustCompile(`^(docs/(guides|plugins|reference|design)|(auth|storage)-drivers)/`)
 	for _, d := range documents(t) {
-		match := indexed.FindStringSubmatch(filepath.ToSlash(d.path))
-		if match != nil && !strings.Contains(string(index), "]("+match[1]+")") {
+		path := filepath.ToSlash(d.path)
+		target := strings.TrimPrefix("../"+path, "../docs/")
+		if indexed.MatchString(path) && !strings.Contains(string(index), "]("+target+")") {
 			t.Errorf("docs/README.md has no link to %s", d.path)
 		}
 	}
