@@ -18,6 +18,8 @@
 //   - Logs go to standard error, because a pipe keeps the last line before a crash.
 //   - Authentication uses protobuf messages, because authenticators should be easy to write and run once per
 //     connection. Transforms and stores use frames, which they share with WASM.
+//   - Under a flood, one request carries several batches of a transform, which the driver still gets one at a time. A
+//     slow plugin gets single batches, so that a request stays within 100 ms and a sixteenth of the timeout.
 //   - A restarted store is readable at once, and writable after Reopen, so that the store layer can resend what was in
 //     flight.
 //   - Each start or reconnection checks the plugin's manifest, because the broker withholds what a manifest does not

@@ -54,7 +54,15 @@
 // order is Session.mu, then the locks of the account, its requester and its retained index, which are never nested.
 // The lock of a share group is taken without any of these, and that of its queue before Session.mu.
 //
-// Blocking API requests and the removal of sessions wait for their turns (pace.go).
+// Blocking API requests and the removal of sessions wait for their turns (pace.go). A server removes the ended sessions
+// of an account 64 at a time, and a client that comes back does not wait for that queue. A stopping server spends up to
+// 10 seconds on the removal, and removes the rest after its restart.
+//
+// # Crashes
+//
+// A server that is not alone recognizes its crash by the file trellis.mqtt. Its records alone cannot show that: they
+// look the same after a normal stop without JetStream, when the clients may have sent DISCONNECT. A server that cannot
+// store that a DISCONNECT has discarded a will tells the other servers instead.
 //
 // # What is derived, and what renews it
 //

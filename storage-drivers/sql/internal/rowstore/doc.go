@@ -53,6 +53,10 @@
 //   - A row fences writers, because a session lock ends with its connection while a transaction may still commit, and
 //     distributed PostgreSQL clones lack such locks. The fencing statement also notices a database that has lost
 //     transactions.
+//   - Each commit updates the same few rows of store and logs. While a long query holds a snapshot, PostgreSQL keeps
+//     all old versions of those rows, and each commit has to read through them.
+//   - In a cluster or an ft_group, the successor of a known owner takes the store at once. A server that has never seen
+//     the owner first asks through the database whether that still runs (vacancy.go).
 //   - SQLite keeps rows in arrival order with an index, because searching a clustered table reads whole rows.
 //   - Migrations are our own short list. pressly/goose has fixed table names, while stores share a database by prefix,
 //     and it locks only on PostgreSQL.
