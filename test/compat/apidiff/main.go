@@ -26,7 +26,8 @@ type paths struct{ module, page, snapshot, exports, dropped string }
 func main() {
 	var p paths
 	flag.StringVar(&p.module, "module", "../../..", "`directory` of the module")
-	flag.StringVar(&p.page, "page", "../../../docs/guides/daemon/embedding.md", "`file` that lists the promised packages")
+	flag.StringVar(&p.page, "page", "../../../docs/guides/daemon/embedding.md",
+		"`file` that lists the promised packages")
 	flag.StringVar(&p.snapshot, "snapshot", "released.zip", "`file` with the released API")
 	flag.StringVar(&p.exports, "exports", "exports.txt", "`file` with the exported names")
 	flag.StringVar(&p.dropped, "dropped", "dropped.txt", "`file` with the released names that may change or go")

@@ -159,8 +159,8 @@ func TestWritingThePrintedDefaultsChangesNothing(t *testing.T) {
 	t.Parallel()
 	defaults := printedDefaults(t)
 	templates := map[string]string{
-		"protocols": defaultsOfProtocols, "stores": defaultsOfStores, "peers": defaultsOfPeers, "streaming": defaultsOfStreaming,
-		"services": defaultsOfServices,
+		"protocols": defaultsOfProtocols, "stores": defaultsOfStores, "peers": defaultsOfPeers,
+		"streaming": defaultsOfStreaming, "services": defaultsOfServices,
 	}
 	delete(defaults, "storage.NAME.local") // it repeats the options of the drivers file and sqlite
 	all := strings.Join(slices.Collect(maps.Values(templates)), "")
