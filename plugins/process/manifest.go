@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"reflect"
 
@@ -31,10 +30,6 @@ func ask(ctx context.Context, where endpoint, p timing) (artefact.Manifest, erro
 	}
 	defer c.close()
 	m, err := where.manifest(ctx, c)
-	if errors.Is(err, context.DeadlineExceeded) && deadlinePassed(ctx) { // the plugin has noticed that first
-		<-ctx.Done()
-		err = context.Cause(ctx)
-	}
 	if err != nil {
 		return artefact.Manifest{}, outage.Mark(err)
 	}

@@ -149,7 +149,7 @@ func (p *program) explain(ctx context.Context, process *child, err error) error 
 	}
 	process.end()
 	switch {
-	case ctx.Err() != nil:
+	case endOf(ctx) != nil:
 		return process.stdout.explain(context.Cause(ctx))
 	case process.stdout.failed != nil:
 		return process.stdout.failed

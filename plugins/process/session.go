@@ -114,8 +114,8 @@ func openSession(ctx context.Context, c *connection, o *opening) (*session, erro
 // failed cancels the stream and returns the cause of a failed Open.
 func (s *session) failed(ctx context.Context, err error) error {
 	s.cancel()
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
+	if cause := endOf(ctx); cause != nil {
+		return cause
 	}
 	return fmt.Errorf("%w: %w", errNoOpenResponse, err)
 }

@@ -568,3 +568,18 @@ func TestAddressThatDoesNotAnswerFailsAfterTheStartTimeout(t *testing.T) {
 	_, err = r.Load(t.Context(), a)
 	wantError(t, err, "no response within 1ms|deadline exceeded")
 }
+
+// lateTimer is a context whose deadline has passed before its timer fires.
+type lateTimer struct{ context.Context }
+
+func (lateTimer) Deadline() (time.Time, bool) { return time.Now(), true }
+
+func TestCallHasItsCauseIfThePluginNoticesTheDeadlineFirst(t *testing.T) {
+	for _, code := range []codes.Code{codes.DeadlineExceeded, codes.Canceled} {
+		subtest(t, code.String(), func(t *testing.T) {
+			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Millisecond, errors.New("too slow"))
+			defer cancel()
+			wantError(t, callError(lateTimer{ctx}, status.Error(code, "context deadline exceeded")), "too slow")
+		})
+	}
+}

@@ -31,7 +31,7 @@ func (s *store) AwaitHealthy(ctx context.Context) error {
 func (s *store) checkOnce(ctx context.Context) error {
 	if current := s.running(); current != nil {
 		err := s.askHealth(current.context(ctx), current)
-		if status.Code(err) == codes.DeadlineExceeded || ctx.Err() != nil || deadlinePassed(ctx) {
+		if status.Code(err) == codes.DeadlineExceeded || endOf(ctx) != nil {
 			return errHangs
 		}
 		if !current.lost(err) {

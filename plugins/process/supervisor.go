@@ -441,14 +441,24 @@ func deadlinePassed(ctx context.Context) bool {
 	return ok && !time.Now().Before(deadline)
 }
 
+// endOf returns the cause of ctx, or nil while it lasts. A plugin can notice the deadline before the timer of ctx has
+// fired, so a deadline that has passed counts.
+func endOf(ctx context.Context) error {
+	if deadlinePassed(ctx) {
+		<-ctx.Done()
+	}
+	return context.Cause(ctx)
+}
+
 // callError returns the error of a call without gRPC's wrapping.
 func callError(ctx context.Context, err error) error {
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case status.Code(err) == codes.Canceled, deadlinePassed(ctx): // the deadline expired in the plugin first
+	}
+	if cause := endOf(ctx); cause != nil {
+		return cause
+	}
+	if status.Code(err) == codes.Canceled { // the deadline expired in the plugin first
 		return context.DeadlineExceeded
 	}
 	if s, ok := status.FromError(err); ok {

@@ -172,7 +172,7 @@ func (t *transformer) mayRepeat(current *session, err error) bool {
 // failure returns whether a call has failed because the plugin ended, and the error to report. Such a call has not
 // timed out, so its batch can be repeated.
 func (s *session) failure(ctx context.Context, err error) (lost bool, reported error) {
-	lost = ctx.Err() == nil && s.lost(err)
+	lost = endOf(ctx) == nil && s.lost(err)
 	if lost && status.Code(err) == codes.Canceled {
 		return true, errExited
 	}
