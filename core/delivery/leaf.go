@@ -64,6 +64,8 @@ type LeafGate interface {
 	TracksReplies() bool
 	// Sending sees the reply subject of every consumer's delivery in any case.
 	Sending(reply []byte)
+	// SendingTrace sees the destination of every trace of changes, whose events are the responses to it.
+	SendingTrace(destination []byte)
 }
 
 // leafLink returns the leaf node connection behind the target, or nil.

@@ -301,6 +301,7 @@ func (g *leafGate) MaySendOriginal(name []byte) bool    { return g.MaySend(name,
 func (g *leafGate) MayReceiveOriginal(name []byte) bool { return g.MayReceive(name) }
 func (*leafGate) TracksReplies() bool                   { return false }
 func (*leafGate) Sending([]byte)                        {}
+func (*leafGate) SendingTrace([]byte)                   {}
 func (*leafGate) SendsCopies() bool                     { return true }
 func (*leafGate) ReceivesCopy([]byte) bool              { return true }
 

@@ -3,6 +3,7 @@ package delivery
 import (
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // traceKinds are the numbers of the connection kinds in trace events.
@@ -21,6 +22,9 @@ func (tr *tracer) traceHop(d *destination, m *Message) *Message {
 	case supported:
 		event.Hop = t.NextHop()
 		next = new(m.withHeader(msgtrace.HopHeader, event.Hop))
+		if link := target.leafLink(); link != nil && t.OnlyChanges() {
+			link.Gate.SendingTrace(header.Get(m.Header(), msgtrace.DestHeader))
+		}
 	case t.Only:
 		event.Error = "Not delivered because remote does not support message tracing"
 	default:

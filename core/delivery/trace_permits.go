@@ -1,6 +1,10 @@
 package delivery
 
-import "github.com/trellismq/trellis/core/delivery/msgtrace"
+import (
+	"strings"
+
+	"github.com/trellismq/trellis/core/delivery/msgtrace"
+)
 
 // A part of the server that acts for a user, such as the console, may need to know whether transforms would change a
 // message. That must not depend on whether the user may trace messages, or the server has a system account.
@@ -26,4 +30,17 @@ func (tr *tracer) isPermitted(h msgtrace.Headers) bool {
 	}
 	_, found := tr.from.dispatcher.tracePermits.Load(tracePermit{tr.from.own.id, h.Get(msgtrace.DestHeader)})
 	return found
+}
+
+// leafMayTrace reports whether a leaf node connection may have the events of a trace sent to its destination.
+//
+// The events of a trace of changes are responses, like a stream's acknowledgement: they travel to the other side, so it
+// needs the right to receive them, and not to publish them. As they quote the hop, that must be no text of its choice.
+func (tr *tracer) leafMayTrace(t *msgtrace.Trace) bool {
+	gate, destination := tr.from.leaf.Gate, []byte(t.Destination)
+	if gate.MayReceive(destination) {
+		return true
+	}
+	isPlainHop := strings.Trim(t.Hop, "0123456789.") == ""
+	return t.OnlyChanges() && isPlainHop && !isCommand(destination) && gate.MaySend(destination, "")
 }

@@ -35,11 +35,15 @@ func (t *Trace) Len() int { return len(t.events) }
 
 // MarshalJSON implements [json.Marshaler].
 func (t *Trace) MarshalJSON() ([]byte, error) {
+	quoted := t.request
+	if t.OnlyChanges() {
+		quoted.Header = Headers{HopHeader: {t.Hop}}
+	}
 	return json.Marshal(struct {
 		Request request `json:"request"`
 		Hops    int     `json:"hops,omitempty"`
 		Events  []any   `json:"events"`
-	}{t.request, t.hops, t.events})
+	}{quoted, t.hops, t.events})
 }
 
 // NextHop counts a delivery to another server, and returns its hop ID.
@@ -63,6 +67,13 @@ type step struct {
 }
 
 func (t *Trace) step(kind string) step { return step{kind, t.now().UTC()} }
+
+// addDetail records an event that a trace of changes leaves out; see [ChangesHeader].
+func (t *Trace) addDetail(event any) {
+	if !t.OnlyChanges() {
+		t.events = append(t.events, event)
+	}
+}
 
 // Endpoint is the connection at which a message enters or leaves.
 type Endpoint struct {
@@ -99,7 +110,7 @@ func (t *Trace) RefuseOversized(size int) {
 
 // Mapped records the result of a subject mapping, which is empty if the mapping dropped the message.
 func (t *Trace) Mapped(to []byte) {
-	t.events = append(t.events, mapping{t.step("sm"), string(to)})
+	t.addDetail(mapping{t.step("sm"), string(to)})
 }
 
 type mapping struct {
@@ -109,7 +120,7 @@ type mapping struct {
 
 // StreamExport records that the message enters an account that imports it.
 func (t *Trace) StreamExport(account string, to []byte) {
-	t.events = append(t.events, struct {
+	t.addDetail(struct {
 		step
 		Account string `json:"acc"`
 		To      string `json:"to"`
@@ -118,7 +129,7 @@ func (t *Trace) StreamExport(account string, to []byte) {
 
 // ServiceImport records that the message is a request to a service of another account, or the response.
 func (t *Trace) ServiceImport(account string, from, to []byte) {
-	t.events = append(t.events, struct {
+	t.addDetail(struct {
 		step
 		Account string `json:"acc"`
 		From    string `json:"from"`
@@ -138,13 +149,10 @@ type Egress struct {
 
 // Egress records a delivery.
 func (t *Trace) Egress(e Egress) {
-	if e.Hop == "" && t.OnlyChanges() {
-		return
-	}
 	if e.Account == t.Account {
 		e.Account = ""
 	}
-	t.events = append(t.events, struct {
+	t.addDetail(struct {
 		step
 		Egress
 	}{t.step("eg"), e})

@@ -328,10 +328,23 @@ func (g *gate) TracksReplies() bool { return g.responses != nil }
 // Sending implements [delivery.LeafGate].
 func (g *gate) Sending(reply []byte) {
 	g.noteDelivery(subject.View(reply))
-	if name := subject.View(reply); g.responses != nil && subject.ValidPublish(name) && !isControlSubject(name) &&
-		g.inbound.allows(name, "") && !g.MayReceive(reply) {
-		g.responses.permit(string(reply))
+	if g.needsResponsePermit(reply) {
+		g.responses.permit(string(reply), g.responses.max)
 	}
+}
+
+// SendingTrace implements [delivery.LeafGate]. Each server of the other side responds with an event of its own.
+func (g *gate) SendingTrace(destination []byte) {
+	if g.needsResponsePermit(destination) {
+		g.responses.permit(string(destination), maxTraceEvents)
+	}
+}
+
+// needsResponsePermit reports whether only allow_responses lets the other side publish on a subject.
+func (g *gate) needsResponsePermit(reply []byte) bool {
+	name := subject.View(reply)
+	return g.responses != nil && subject.ValidPublish(name) && !isControlSubject(name) &&
+		g.inbound.allows(name, "") && !g.MayReceive(reply)
 }
 
 // maySendSome reports whether the other side's interest can ever be served.

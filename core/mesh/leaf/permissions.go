@@ -90,6 +90,7 @@ func (c *currentGate) UserRights() rights.Set                 { return c.Load().
 func (c *currentGate) MayPresent(stored []byte) bool          { return c.Load().MayPresent(stored) }
 func (c *currentGate) TracksReplies() bool                    { return c.Load().TracksReplies() }
 func (c *currentGate) Sending(reply []byte)                   { c.Load().Sending(reply) }
+func (c *currentGate) SendingTrace(to []byte)                 { c.Load().SendingTrace(to) }
 func (c *currentGate) MaySendOriginal(name []byte) bool       { return c.Load().MaySendOriginal(name) }
 func (c *currentGate) MayReceiveOriginal(name []byte) bool    { return c.Load().MayReceiveOriginal(name) }
 func (c *currentGate) SendsCopies() bool                      { return c.Load().SendsCopies() }

@@ -12,8 +12,12 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// minSweepInterval bounds how often expired reply subjects are withdrawn.
-const minSweepInterval = time.Second
+const (
+	// minSweepInterval bounds how often expired reply subjects are withdrawn.
+	minSweepInterval = time.Second
+	// maxTraceEvents is the number of servers that may respond to a trace of changes.
+	maxTraceEvents = 32
+)
 
 // responses implements allow_responses for a leaf node. The other side sends only what this side has announced, and
 // the user's permissions hide the requester's subscription. So each reply subject is announced ahead of its request,
@@ -33,6 +37,7 @@ type responses struct {
 type openReply struct {
 	since time.Time
 	used  int
+	max   int // negative for any number
 }
 
 func newResponses(conn *peer.Conn, c *timing.Clock, rule auth.Responses) *responses {
@@ -42,8 +47,8 @@ func newResponses(conn *peer.Conn, c *timing.Clock, rule auth.Responses) *respon
 	}
 }
 
-// permit opens a reply subject. One that is open keeps its count and its deadline.
-func (r *responses) permit(reply string) {
+// permit opens a reply subject for a number of responses. One that is open keeps its count and its deadline.
+func (r *responses) permit(reply string, count int) {
 	now := r.clock.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -52,7 +57,7 @@ func (r *responses) permit(reply string) {
 	} else if !r.expired(e, now) {
 		return
 	}
-	r.open[reply] = openReply{since: now}
+	r.open[reply] = openReply{since: now, max: count}
 	r.armLocked()
 }
 
@@ -66,7 +71,7 @@ func (r *responses) use(reply string) bool {
 		return false
 	}
 	e.used++
-	if e.used == r.max {
+	if e.used == e.max {
 		r.withdrawLocked(reply)
 	} else {
 		r.open[reply] = e

@@ -192,6 +192,78 @@ func TestResendNeedsNoPermissionToTrace(t *testing.T) {
 	b.act("trace", object{"subject": "s.a"}).is(http.StatusForbidden, "_INBOX.")
 }
 
+// restrictedLeaf starts a hub and a leaf node with the domains "hub" and "edge". permissions are those of the leaf node.
+func restrictedLeaf(t *testing.T, permissions, both string) (hub, edge *site) {
+	listen := freeport.Addr(t)
+	in := func(domain, users string) string {
+		blocks := fmt.Sprintf("server_name: %s\njetstream { store_dir: store, domain: %[1]s }", domain)
+		return accountsWith(blocks, users) + loginOn + both
+	}
+	hub = start(t, in("hub", "{user: leaf, password: pw, permissions: {"+permissions+"}}")+
+		fmt.Sprintf("\nleafnodes { listen: %q }", listen))
+	edge = start(t, in("edge", "")+
+		fmt.Sprintf("\nleafnodes { remotes: [{url: \"nats://leaf:pw@%s\", account: SHOP}] }", listen))
+	return hub, edge
+}
+
+func TestResendCrossesALeafNodeConnectionThatMayNotPublishToTheInbox(t *testing.T) {
+	t.Parallel()
+	for domain, permissions := range map[string]string{
+		"hub":  `publish: ["s.>", "$JS.hub.API.>", "$JS.API.>"]`,
+		"edge": `publish: "readings.>", allow_responses: true`,
+	} {
+		t.Run("to a stream in "+domain, func(t *testing.T) {
+			t.Parallel()
+			console, origin := restrictedLeaf(t, permissions, script(t, "ingest", changingAfter(2, sightings["counter"])))
+			if domain == "hub" {
+				console, origin = origin, console
+			}
+			nc := origin.client("app")
+			resend := makeDeadLetter(t, nc, "")
+			insist(t, console.client("app"), "$JS."+domain+".API.STREAM.INFO.DEAD", "")
+			b := console.loginTo("app", domain)
+			b.act("resend", resend).ok("message 2 of stream S")
+			pull(t, nc, "S.c", "+TERM")
+			b.eventually("stream?stream=DEAD", `"messages":2`)
+			resend["seq"] = 2
+			b.act("resend", resend).is(http.StatusConflict, "would change the message a second time")
+			b.get("stream?stream=S").ok(`"messages":2`)
+		})
+	}
+}
+
+func TestTraceOfChangesGivesALeafNodeOnlyAResponse(t *testing.T) {
+	t.Parallel()
+	hub, edge := restrictedLeaf(t, `publish: ["s.>", "$JS.hub.API.INFO", "$JS.API.INFO"], subscribe: {deny: "hidden"}`, "")
+	addStream(t, hub.client("app"), "S", `"subjects": ["s.*"]`)
+	listener := hub.client("app")
+	events := natsgo.Subscribe(t, listener, ">")
+	must(t, listener.FlushTimeout(server.Patience))
+	nc := edge.client("app")
+	insist(t, nc, "s.a", "")
+	trace := func(destination, changes string) {
+		m := &nats.Msg{Subject: "s.a", Header: nats.Header{
+			"Nats-Trace-Dest": {destination}, "Nats-Trace-Only": {"true"}, "Nats-Trace-Changes": {changes},
+			"Note": {"smuggled"},
+		}}
+		must(t, nc.PublishMsg(m))
+	}
+	trace("ordinary", "")
+	trace("hidden", "true")
+	trace("$JS.API.STREAM.DELETE.S", "true")
+	trace("answer", "true")
+	for {
+		m, err := events.NextMsg(server.Patience)
+		must(t, err)
+		if !strings.Contains(string(m.Data), `"events"`) {
+			continue
+		}
+		equal(t, "subject of the first event", m.Subject, "answer")
+		equal(t, "has the leaf node's text", strings.Contains(string(m.Data), "smuggled"), false)
+		return
+	}
+}
+
 func TestOnlyThoseWhoMaySeeAMessageSeeItsRejection(t *testing.T) {
 	t.Parallel()
 	s := start(t, accounts(`{user: clerk, password: pw, permissions: {subscribe: "_INBOX.>"}}`)+loginOn+

@@ -35,7 +35,7 @@ func forecast(r *request, m *nats.Msg, stream string) (arrival traceStep, _ erro
 	send := func(ctx context.Context, more func([]byte) bool) error {
 		return r.conn.TraceChanges(ctx, m, r.host.PermitTrace, more)
 	}
-	document, _, err := runTrace(r, send, func(d *traceDocument) bool { return d.wayTo(stream) != nil })
+	document, expected, err := runTrace(r, send, func(d *traceDocument) bool { return d.wayTo(stream) != nil })
 	if err != nil {
 		return arrival, err
 	}
@@ -60,6 +60,11 @@ func forecast(r *request, m *nats.Msg, stream string) (arrival traceStep, _ erro
 		if step.Type == "in" || step.On == "publish" || step.On == "ingest" && branch == stream {
 			err = cmp.Or(err, step.checkUnchanged())
 		}
+	}
+	if err == nil && arrival.Stream == "" && !document.isComplete(expected) {
+		return arrival, failure(http.StatusConflict, "a server on the way to stream %s has not reported whether the "+
+			"message would arrive unchanged. It may be slow, have an older release, or be a leaf node that may "+
+			"not respond", stream)
 	}
 	return arrival, cmp.Or(err, arrival.checkArrival(m.Subject, stream))
 }
@@ -110,7 +115,8 @@ func (s *traceStep) checkUnchanged() error {
 		return failure(http.StatusConflict, "the transform %q would change the message a second time", s.Transform)
 	case s.Verdict == "pending":
 		return failure(http.StatusConflict, "the transform %q on ingest may change the message a second time. The "+
-			"stream's server has not tried it, because it is busy or has an older release", s.Transform)
+			"stream's server has not tried it, because it is busy or has an older release. Try again, or upgrade "+
+			"that server", s.Transform)
 	}
 	return failure(http.StatusConflict, "the transform %q has %s the message in a trial: %s",
 		s.Transform, strings.Replace(s.Verdict, "failed", "failed on", 1), cmp.Or(s.Error, "it gives no reason"))
