@@ -68,6 +68,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	return &authenticator{
 		url: urlOption.Get(settings), secret: secretOption.Get(settings), maxResponse: maxResponseOption.Get(settings),
 		requireResult: requireResultOption.Get(settings), host: h, authorizeURL: authorizeURLOption.Get(settings),
+		transport: transport,
 		client: &http.Client{
 			Transport: transport,
 			// The status 200 of a login page is no verdict, and another host must not get the credentials.
@@ -85,6 +86,7 @@ type authenticator struct {
 	maxResponse   int64
 	requireResult bool
 	host          host.Host
+	transport     *httpclient.Transport
 	client        *http.Client
 }
 

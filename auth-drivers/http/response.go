@@ -43,13 +43,13 @@ func (a *authenticator) readStatus(response *http.Response) (decision, error) {
 	status, retryAfter := response.StatusCode, response.Header.Get("Retry-After")
 	switch {
 	case status == http.StatusServiceUnavailable && retryAfter != "":
-		err := outage.Unreachable(statusError{status, "and asks for fewer requests"})
+		err := outage.Unavailable(statusError{status, "and asks for fewer requests"})
 		return decision{}, outage.Throttled(err, pauseOf(response.Header, a.host.Now()))
 	case status == http.StatusTooManyRequests:
 		err := statusError{status, "and asks for fewer requests"}
 		return decision{}, outage.Throttled(err, pauseOf(response.Header, a.host.Now()))
 	case status == http.StatusServiceUnavailable:
-		return decision{}, outage.Unreachable(statusError{status, "so it is not available"})
+		return decision{}, outage.Unavailable(statusError{status, "so it is not available"})
 	case status/100 == 3:
 		return decision{}, statusError{status, "and no redirect is followed"}
 	case a.requireResult:

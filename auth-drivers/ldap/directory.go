@@ -107,6 +107,18 @@ func (d *directory) useServer(
 	return exchange(conn)
 }
 
+// probe reads the root entry without a bind, which a directory could count towards a lockout. A refusal is an answer.
+func (d *directory) probe(ctx context.Context) error {
+	return d.use(ctx, func(conn *ldap.Conn) error {
+		_, err := conn.Search(&ldap.SearchRequest{Filter: "(objectClass=*)", Attributes: []string{"1.1"}})
+		result, isResult := errors.AsType[*ldap.Error](err)
+		if err == nil || isResult && result.ResultCode < ldap.ErrorNetwork {
+			return nil
+		}
+		return handshakeError(requestError("reading the root entry", err))
+	})
+}
+
 // handshakeError marks a failure from before the login was sent. It drops the chain of err, in which a failed read
 // would override that mark.
 func handshakeError(err error) error { return outage.Unreachable(errors.New(err.Error())) }

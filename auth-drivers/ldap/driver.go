@@ -80,6 +80,9 @@ type authenticator struct {
 	lifetime  time.Duration // of a client's connection; 0 for no limit
 }
 
+// Probe reports whether a directory answers.
+func (a *authenticator) Probe(ctx context.Context, _ bool) error { return a.directory.probe(ctx) }
+
 // Authenticate checks a user name and password against the directory.
 func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	if !bindable(attempt.User, attempt.Password) {

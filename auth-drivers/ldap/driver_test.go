@@ -12,6 +12,7 @@ import (
 	"github.com/go-ldap/ldap/v3"
 	"pgregory.net/rapid"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
@@ -207,6 +208,26 @@ func silentServer(t *testing.T) (address string, requests <-chan struct{}) {
 		}
 	}()
 	return l.Addr().String(), received
+}
+
+func TestProbeNeedsAnAnswerAndNoLogin(t *testing.T) {
+	t.Parallel()
+	silent, _ := silentServer(t)
+	wrongLogin := []string{userSearch, everyUser, member("bind_dn", sso.ServiceDN), member("bind_password", "wrong")}
+	for name, c := range map[string]struct {
+		url, timeout  string
+		isUnreachable bool
+	}{
+		"answers": {sso.StartDirectory(t).URL, patient, false},
+		"down":    {"ldap://" + freeport.Addr(t), patient, true},
+		"silent":  {"ldap://" + silent, member("server_timeout", "100ms"), true},
+	} {
+		a, _ := authtest.Open(t, Driver{}, settings(append(wrongLogin, member("url", c.url), c.timeout)...))
+		err := a.(*authenticator).Probe(t.Context(), false)
+		if (err != nil) != c.isUnreachable || outage.IsUnreachable(err) != c.isUnreachable {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
 }
 
 func TestSilentDirectoryTimesOut(t *testing.T) {

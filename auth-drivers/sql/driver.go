@@ -133,6 +133,21 @@ func (a *authenticator) Degradation() (summary, advice string) {
 	return a.hosts.lastChoice().degradation()
 }
 
+// Probe sends the database a query that reads nothing. Logins and decisions have the same database.
+func (a *authenticator) Probe(ctx context.Context, _ bool) error {
+	err := a.run(ctx, func(db querier) error {
+		rows, err := db.QueryContext(ctx, "SELECT 1")
+		if err != nil {
+			return err
+		}
+		return errors.Join(rows.Close(), rows.Err())
+	})
+	if err != nil {
+		return backend.Redact(err, new(auth.Attempt))
+	}
+	return nil
+}
+
 func (a *authenticator) fetch(ctx context.Context, arguments []any) (found row, hashed bool, err error) {
 	err = a.run(ctx, func(db querier) (err error) {
 		found, hashed, err = a.query.fetch(ctx, db, arguments)

@@ -15,6 +15,7 @@ import (
 
 	"modernc.org/sqlite"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/base/wait"
 )
 
@@ -41,7 +42,7 @@ var turns sync.Map
 func readSQLite(ctx context.Context, db *sql.DB, file string, read func(querier) error) error {
 	info, err := os.Stat(file)
 	if err != nil {
-		return err
+		return outage.Unreachable(err)
 	}
 	if status, ok := info.Sys().(*syscall.Stat_t); ok && int(status.Uid) == os.Geteuid() {
 		return read(db)

@@ -114,7 +114,8 @@ func (g *generation) authorize(ctx context.Context, q decision.Question, isOutda
 		if errors.Is(res.err, errReloaded) {
 			return lease.Result{}
 		}
-		g.questionHealth.record(q.Request, &res, g.environment.Now)
+		g.questionHealth.record(q.Request, g.withPluginState(res), g.environment.Now)
+		g.probes.follow(res.err)
 		isOutage := res.err != nil && !errors.Is(res.err, decision.ErrCancelled)
 		return lease.Result{Err: res.err, Outage: isOutage, Accepted: res.verdict.Outcome == auth.Accept}
 	})

@@ -42,5 +42,10 @@
 //   - The entry fails on credentials that it has accepted before.
 //   - The entry fails for two users from two addresses. If it has never given a verdict, one address is enough.
 //
-// Failures for several users from one address, or that ended over ten minutes ago, are only a note in doctor.
+// Failures for several users from one address are only a note in doctor.
+//
+// The failures of a plugin that is down end with its return. The backend of a compiled-in driver is probed during an
+// outage. The host sends no login of its own, because a backend may count that. So a probe can show that a backend is
+// unreachable, and that it no longer is, but not that one which has answered with errors works again. A minute after
+// the latest failure of a login or a probe, the state is unknown until the next verdict.
 package host

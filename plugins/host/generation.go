@@ -29,6 +29,7 @@ type generation struct {
 	notes         *sync.Map // owned by the driver; passed on to its next generation
 	authenticator auth.Authenticator
 	stopTicks     func()
+	probes        *probes
 	slots         chan struct{} // one element per call in progress; nil without max_calls
 	formerNames   formerNames
 	editedUsers   editedUsers
@@ -68,6 +69,7 @@ func openGeneration(
 	}
 	if err == nil {
 		g.stopTicks = g.startTicks()
+		g.probes = g.startProbes()
 		g.Tenure = tenure.Begin(g.host.log, g.close)
 	}
 	return g, err
@@ -76,6 +78,7 @@ func openGeneration(
 func (g *generation) close(ctx context.Context) error {
 	defer g.host.close()
 	g.stopTicks()
+	g.probes.stop()
 	return g.authenticator.Close(ctx)
 }
 
@@ -99,7 +102,8 @@ func (g *generation) authenticate(
 		return auth.Verdict{}, err
 	}
 	g.stats.record(began, &res.verdict, res.err)
-	g.health.record(attempt, &res, g.environment.Now)
+	g.health.record(attempt, g.withPluginState(res), g.environment.Now)
+	g.probes.follow(res.err)
 	return res.verdict, res.err
 }
 

@@ -22,8 +22,21 @@ type Outage struct {
 	Cause string
 	// Confirmed is false if the failures are old, or if one client can have caused them under several names.
 	Confirmed bool
+	// Until is the time of the latest failure, if only its age keeps the outage from being confirmed. Otherwise it is
+	// zero.
+	Until time.Time
 	// Authorizing is set if the failures are those of decisions on subjects, and not of logins.
 	Authorizing bool
+}
+
+// seenAt returns o with the certainty that a failure with a general cause still gives.
+func (o Outage) seenAt(latest, now time.Time) Outage {
+	if now.Sub(latest) < outageMemory {
+		o.Confirmed = true
+	} else {
+		o.Until = latest
+	}
+	return o
 }
 
 // Outages returns those of the current chain. Internal use: only the server needs it.
@@ -33,16 +46,7 @@ func (a *Authentication) Outages() (all []Outage) {
 		return nil
 	}
 	for _, g := range c.links {
-		o, failing := g.health.outage(a.environment.Now())
-		if cause := outage.Noted(g.notes, a.environment.Now()); cause != nil && !o.Confirmed {
-			o = Outage{Cause: cause.Error(), Confirmed: true}
-			failing = true
-		}
-		if ofQuestions, found := g.questionHealth.outage(a.environment.Now()); found && !o.Confirmed {
-			o = ofQuestions
-			failing = true
-		}
-		if failing {
+		if o, failing := g.outage(a.environment.Now()); failing {
 			o.Name = g.name
 			all = append(all, o)
 		}
@@ -50,20 +54,27 @@ func (a *Authentication) Outages() (all []Outage) {
 	return all
 }
 
-// LoginTimes calls report for each authenticator of the current chain. failed is its latest failure since its last
-// verdict, and recovered the latest verdict that has ended failures. Either may be zero. Internal use: only the server
-// needs it.
-func (a *Authentication) LoginTimes(report func(name string, failed, recovered time.Time)) {
-	c := a.current.Load()
-	if c == nil {
-		return
+// outage returns the link's first confirmed outage, or else its first one.
+func (g *generation) outage(now time.Time) (_ Outage, failing bool) {
+	if !g.isPluginDown() {
+		g.health.endPluginOutage()
+		g.questionHealth.endPluginOutage()
 	}
-	for _, g := range c.links {
-		g.health.mu.Lock()
-		failed, recovered := g.health.failures.last, g.health.recovered
-		g.health.mu.Unlock()
-		report(g.name, failed, recovered)
+	var all []Outage
+	if o, found := g.health.outage(now); found {
+		all = append(all, o)
 	}
+	if at, cause := outage.Noted(g.notes); cause != nil {
+		all = append(all, Outage{Cause: cause.Error()}.seenAt(at, now))
+	}
+	if o, found := g.questionHealth.outage(now); found {
+		all = append(all, o)
+	}
+	if len(all) == 0 {
+		return Outage{}, false
+	}
+	confirmed := slices.IndexFunc(all, func(o Outage) bool { return o.Confirmed })
+	return all[max(confirmed, 0)], true
 }
 
 // degradable is a compiled-in authenticator that can work with a second choice of backend.
@@ -93,24 +104,27 @@ func (a *Authentication) Degradations(report func(name, summary, advice string))
 const (
 	// several is the number of users, or of addresses, from which failures are taken to have a common cause.
 	several = 2
-	// outageMemory is how long after the last failure an outage is taken to go on.
-	outageMemory = 10 * time.Minute
+	// outageMemory is how long after the last failure an outage is taken to go on. Then its state is unknown.
+	outageMemory = time.Minute
 )
 
-// linkHealth tells an outage of a link from the failures that a client's input causes. It never calls the driver,
-// because a backend may count that as a login. It is safe for concurrent use.
+// failureRecord has the failures of a link's logins, or of its questions. It is safe for concurrent use.
+type failureRecord struct {
+	mu       sync.Mutex
+	failures failureSeries
+}
+
+// linkHealth tells an outage of a link from the failures that a client's input causes. It is safe for concurrent use.
 type linkHealth struct {
-	mu          sync.Mutex
-	accepted    [1024]uint64 // fingerprints of recently accepted attempts, by their remainder
-	hasAnswered bool
-	recovered   time.Time // of the latest verdict that has ended failures
-	failures    failureSeries
+	failureRecord
+	accepted    [1024]uint64 // fingerprints of recently accepted attempts, by their remainder; guarded by mu
+	hasAnswered bool         // guarded by mu
 }
 
 // failureSeries describes the failures since the last verdict.
 type failureSeries struct {
 	first, last time.Time
-	cause       error
+	cause       error // of the latest failure
 	// blameless is set if the input of an attempt cannot be the cause.
 	blameless bool
 	users     []uint64 // fingerprints; at most several
@@ -129,7 +143,7 @@ func fingerprint(a *auth.Attempt) uint64 {
 }
 
 // record notes the result of an attempt. "Not mine" proves nothing, since a driver may say so without its backend.
-func (h *linkHealth) record(attempt *auth.Attempt, res *result, now func() time.Time) {
+func (h *linkHealth) record(attempt *auth.Attempt, res result, now func() time.Time) {
 	notCalled := res.cached || errors.Is(res.err, wait.ErrQueueTimeout) || errors.Is(res.err, context.Canceled)
 	undecided := res.err == nil && res.verdict.Outcome == auth.NotMine
 	if notCalled || undecided || outage.IsInvalidVerdict(res.err) {
@@ -141,11 +155,8 @@ func (h *linkHealth) record(attempt *auth.Attempt, res *result, now func() time.
 	slot := &h.accepted[input%uint64(len(h.accepted))]
 	if res.err != nil {
 		h.failures.add(attempt, res.err, now())
-		h.failures.blameless = h.failures.blameless || *slot == input || outage.IsUnreachable(res.err)
+		h.failures.blameless = h.failures.blameless || *slot == input
 		return
-	}
-	if h.failures.cause != nil {
-		h.recovered = now()
 	}
 	h.failures = failureSeries{}
 	h.hasAnswered = true
@@ -158,14 +169,20 @@ func (f *failureSeries) add(attempt *auth.Attempt, err error, now time.Time) {
 	if f.cause == nil {
 		f.first = now
 	}
-	f.last = now
-	f.cause = err
+	f.extend(err, now)
 	user := attempt
 	if attempt.User != "" {
 		user = &auth.Attempt{User: attempt.User}
 	}
 	f.users = addUpToSeveral(f.users, fingerprint(user))
 	f.addresses = addUpToSeveral(f.addresses, attempt.Remote.Addr())
+}
+
+// extend makes a failure the latest one.
+func (f *failureSeries) extend(err error, now time.Time) {
+	f.last = now
+	f.cause = err
+	f.blameless = f.blameless || outage.IsUnreachable(err) || outage.IsUnavailable(err)
 }
 
 func addUpToSeveral[T comparable](set []T, item T) []T {
@@ -182,18 +199,17 @@ func (h *linkHealth) outage(now time.Time) (_ Outage, failing bool) {
 	if !f.blameless && len(f.users) < several {
 		return Outage{}, false
 	}
-	isGeneral := f.blameless || len(f.addresses) == several || !h.hasAnswered
-	isRecent := now.Sub(f.last) < outageMemory
-	return Outage{Since: f.first, Cause: f.cause.Error(), Confirmed: isGeneral && isRecent}, true
+	o := Outage{Since: f.first, Cause: f.cause.Error()}
+	if isGeneral := f.blameless || len(f.addresses) == several || !h.hasAnswered; isGeneral {
+		return o.seenAt(f.last, now), true
+	}
+	return o, true
 }
 
 // questionHealth records the questions that have failed since a link's last decision. It is safe for concurrent use.
-type questionHealth struct {
-	mu       sync.Mutex
-	failures failureSeries
-}
+type questionHealth struct{ failureRecord }
 
-func (h *questionHealth) record(r *auth.Request, res *result, now func() time.Time) {
+func (h *questionHealth) record(r *auth.Request, res result, now func() time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
@@ -201,7 +217,6 @@ func (h *questionHealth) record(r *auth.Request, res *result, now func() time.Ti
 		h.failures = failureSeries{}
 	case !errors.Is(res.err, context.Canceled):
 		h.failures.add(&auth.Attempt{User: r.User}, res.err, now())
-		h.failures.blameless = h.failures.blameless || outage.IsUnreachable(res.err)
 	}
 }
 
@@ -210,9 +225,13 @@ func (h *questionHealth) outage(now time.Time) (_ Outage, failing bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f := &h.failures
-	if f.cause == nil || now.Sub(f.last) >= outageMemory {
+	if f.cause == nil {
 		return Outage{}, false
 	}
-	isGeneral := f.blameless || len(f.users) == several || f.last.Sub(f.first) >= time.Second // a retry has failed too
-	return Outage{Since: f.first, Cause: f.cause.Error(), Confirmed: isGeneral, Authorizing: true}, true
+	o := Outage{Since: f.first, Cause: f.cause.Error(), Authorizing: true}
+	hasRetryFailed := f.last.Sub(f.first) >= time.Second
+	if isGeneral := f.blameless || len(f.users) == several || hasRetryFailed; isGeneral {
+		return o.seenAt(f.last, now), true
+	}
+	return o, now.Sub(f.last) < outageMemory
 }

@@ -155,7 +155,7 @@ func (p *Plugins) authenticator(
 		report.Errorf(at.Pos, "%s has no authenticator driver", found.Location)
 		return authDriver{}, ""
 	}
-	return authDriver{found.Auth, found.Auth.Describe()}, found.Origin
+	return authDriver{found.Auth, found.Auth.Describe(), found.Status}, found.Origin
 }
 
 // buildAdvice ends the error for a driver or a runtime that the program does not have.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -37,6 +38,7 @@ type Registry struct {
 type authDriver struct {
 	driver      auth.Driver
 	description auth.Description
+	status      func() artefact.Status // of its plugin; nil for a compiled-in driver
 }
 
 // NewRegistry returns a registry. Names must be unique among the drivers of a contract and among the runtimes.
@@ -56,7 +58,7 @@ func NewRegistry(drivers Drivers) (*Registry, error) {
 	}
 	for _, driver := range drivers.Auth {
 		d := driver.Describe()
-		if err := register(r.auth, "authenticator driver", d.Name, authDriver{driver, d}); err != nil {
+		if err := register(r.auth, "authenticator driver", d.Name, authDriver{driver: driver, description: d}); err != nil {
 			return nil, err
 		}
 		if err := d.Validate(); err != nil {

@@ -2,10 +2,13 @@ package httpclient
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"sync"
 
@@ -47,6 +50,19 @@ func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	return response, err
 }
+
+// Probe connects to the host of a URL as a request would, and closes the connection without sending one.
+func (t *Transport) Probe(ctx context.Context, to *url.URL) error {
+	address := net.JoinHostPort(to.Hostname(), cmp.Or(to.Port(), defaultPorts[to.Scheme]))
+	conn, err := t.forHost(to.Hostname()).NewClientConn(ctx, to.Scheme, address)
+	if err != nil {
+		return err
+	}
+	_ = conn.Close() // the connection has worked
+	return nil
+}
+
+var defaultPorts = map[string]string{"http": "80", "https": "443"}
 
 // CloseIdleConnections closes the connections that carry no request.
 func (t *Transport) CloseIdleConnections() {

@@ -202,7 +202,7 @@ func (a authentication) authenticatorStats() []monitor.Authenticator {
 	all := []monitor.Authenticator{}
 	failing := make(map[string]bool)
 	for _, o := range a.auth.Outages() {
-		failing[o.Name] = true
+		failing[o.Name] = o.Confirmed
 	}
 	for _, u := range a.auth.Usage() {
 		all = append(all, monitor.Authenticator{

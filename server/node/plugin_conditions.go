@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -18,8 +17,12 @@ import (
 )
 
 // conditions implements [wiring.PluginConditions].
-func (p pluginControl) conditions(ctx context.Context) []wiring.PluginCondition {
-	return slices.Concat(p.dependencies(ctx), p.proxyConditions(), p.waitConditions(), p.grantNotes(), p.notes())
+func (p pluginControl) conditions(ctx context.Context) (all []wiring.PluginCondition) {
+	for name, d := range p.dependencies(ctx) {
+		all = append(all, wiring.PluginCondition{Name: name, Condition: d.Condition})
+	}
+	slices.SortFunc(all, func(a, b wiring.PluginCondition) int { return strings.Compare(a.Name, b.Name) })
+	return slices.Concat(all, p.proxyConditions(), p.waitConditions(), p.grantNotes(), p.notes())
 }
 
 // proxyError is the reason in the status of a remote plugin whose streams a proxy keeps ending.
@@ -40,18 +43,25 @@ func (p pluginControl) proxyConditions() (all []wiring.PluginCondition) {
 	return all
 }
 
-// dependencies returns the condition of each authenticator, store and supervised transform, and of what the modules
-// connect to. Both doctor and the metric are made from it.
-func (p pluginControl) dependencies(ctx context.Context) (all []wiring.PluginCondition) {
+// dependency is the condition of something that the server needs.
+type dependency struct {
+	diagnosis.Condition
+	// isUnknown is set with the state Serving if it has failed, and nothing shows whether it works now.
+	isUnknown bool
+}
+
+// dependencies returns each authenticator, store and supervised transform, and what the modules connect to, by name.
+// Both doctor and the metric are made from it.
+func (p pluginControl) dependencies(ctx context.Context) map[string]dependency {
 	byName := p.authenticatorConditions()
 	if shared, found := module.Find[wiring.SharedStoreConditions](p.host); found {
 		for _, store := range shared() { // on the owner, the condition of the open store replaces this one
-			byName[store.Name] = store.Condition
+			byName[store.Name] = dependency{Condition: store.Condition}
 		}
 	}
 	if stores, found := module.Find[wiring.StoreConditions](p.host); found {
 		for _, store := range stores(ctx) {
-			byName[store.Name] = store.Condition
+			byName[store.Name] = dependency{Condition: store.Condition}
 		}
 	}
 	for _, plugin := range p.plugins.InUse() { // a plugin that is down is the cause of what else is known
@@ -60,7 +70,7 @@ func (p pluginControl) dependencies(ctx context.Context) (all []wiring.PluginCon
 		_, isListed := byName[name]
 		canBeDown := plugin.Optional || plugin.Runtime == "process" || plugin.Runtime == "address"
 		if c.State != diagnosis.Serving || canBeDown && !isListed {
-			byName[name] = c
+			byName[name] = dependency{Condition: c}
 		}
 	}
 	for _, c := range p.components {
@@ -68,48 +78,51 @@ func (p pluginControl) dependencies(ctx context.Context) (all []wiring.PluginCon
 			continue
 		}
 		for _, f := range c.Dependencies() {
-			byName[c.module+":"+f.Name] = moduleCondition(f)
+			byName[c.module+":"+f.Name] = dependency{Condition: moduleCondition(f)}
 		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		all = append(all, wiring.PluginCondition{Name: name, Condition: byName[name]})
-	}
-	return all
-}
-
-func (p pluginControl) authenticatorConditions() map[string]diagnosis.Condition {
-	byName := make(map[string]diagnosis.Condition)
-	for _, u := range p.auth.Usage() {
-		byName["auth:"+u.Name] = diagnosis.Of(nil)
-	}
-	p.auth.Degradations(func(name, summary, advice string) {
-		byName["auth:"+name] = diagnosis.Condition{State: diagnosis.Serving, Summary: summary, Advice: advice}
-	})
-	for _, o := range p.auth.Outages() {
-		summary := fmt.Sprintf("has failed on every login since %s: %.300s",
-			o.Since.UTC().Format(time.RFC3339), o.Cause)
-		if o.Since.IsZero() {
-			summary = fmt.Sprintf("fails for the logins that need its backend: %.300s", o.Cause)
-		}
-		c := diagnosis.Wait("its backend", summary,
-			"Check its service and settings. This ends when it answers a login, such as one of `trellis auth test`.")
-		if o.Authorizing {
-			summary = fmt.Sprintf("cannot decide subjects since %s: %.300s",
-				o.Since.UTC().Format(time.RFC3339), o.Cause)
-			c = diagnosis.Wait("its backend", summary, "Check its service and settings. "+
-				"This ends when it decides a subject, such as one of `trellis auth test --publish SUBJECT`.")
-		}
-		if !o.Confirmed {
-			c.State = diagnosis.Serving
-		}
-		byName["auth:"+o.Name] = c
 	}
 	return byName
 }
 
-// loginTimes implements [wiring.LoginTimes].
-func (p pluginControl) loginTimes(report func(name string, failed, recovered time.Time)) {
-	p.auth.LoginTimes(report)
+func (p pluginControl) authenticatorConditions() map[string]dependency {
+	byName := make(map[string]dependency)
+	for _, u := range p.auth.Usage() {
+		byName["auth:"+u.Name] = dependency{Condition: diagnosis.Of(nil)}
+	}
+	p.auth.Degradations(func(name, summary, advice string) {
+		c := diagnosis.Condition{State: diagnosis.Serving, Summary: summary, Advice: advice}
+		byName["auth:"+name] = dependency{Condition: c}
+	})
+	for _, o := range p.auth.Outages() {
+		byName["auth:"+o.Name] = dependency{Condition: outageCondition(o), isUnknown: !o.Confirmed}
+	}
+	return byName
+}
+
+func outageCondition(o host.Outage) diagnosis.Condition {
+	since := o.Since.UTC().Format(time.RFC3339)
+	summary := "has failed on every login since " + since
+	proof := "answers a login, such as one of `trellis auth test`."
+	switch {
+	case o.Authorizing:
+		summary = "cannot decide subjects since " + since
+		proof = "decides a subject, such as one of `trellis auth test --publish SUBJECT`."
+	case o.Since.IsZero():
+		summary = "fails for the logins that need its backend"
+		proof = "answers a login that needs it."
+	}
+	if !o.Until.IsZero() {
+		summary = fmt.Sprintf("is in an unknown state, without a verdict since it failed at %s: %.300s",
+			o.Until.UTC().Format(time.RFC3339), o.Cause)
+		advice := "This ends when it " + proof
+		return diagnosis.Condition{State: diagnosis.Serving, Warning: true, Summary: summary, Advice: advice}
+	}
+	c := diagnosis.Wait("its backend", fmt.Sprintf("%s: %.300s", summary, o.Cause),
+		"Check its service and settings. This ends when it "+proof)
+	if !o.Confirmed {
+		c.State = diagnosis.Serving
+	}
+	return c
 }
 
 // findingName returns the name by which doctor knows a plugin.

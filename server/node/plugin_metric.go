@@ -14,7 +14,8 @@ import (
 const probeTimeout = 2 * time.Second
 
 var dependencyUp = prometheus.NewDesc("gnatsd_dependency_up",
-	"0 while trellis doctor fails for an authenticator, transform, store or webhook; 1 otherwise.",
+	"0 while trellis doctor fails for an authenticator, transform, store or webhook; absent while its state is "+
+		"unknown; 1 otherwise.",
 	[]string{"server_id", "dependency"}, nil)
 
 // dependencyMetric is the prometheus.Collector of the conditions of dependencies, and of the questions to them.
@@ -36,12 +37,15 @@ func (m dependencyMetric) Collect(to chan<- prometheus.Metric) {
 	m.plugins.collectQuestions(to)
 	ctx, cancel := context.WithTimeout(m.plugins.ctx, probeTimeout)
 	defer cancel()
-	for _, d := range m.plugins.dependencies(ctx) {
+	for name, d := range m.plugins.dependencies(ctx) {
+		if d.isUnknown {
+			continue
+		}
 		up := 1.0
 		if d.State == diagnosis.Waiting {
 			up = 0
 		}
-		name := strings.ToValidUTF8(d.Name, "\ufffd")
-		to <- prometheus.MustNewConstMetric(dependencyUp, prometheus.GaugeValue, up, m.plugins.broker.ID(), name)
+		label := strings.ToValidUTF8(name, "\ufffd")
+		to <- prometheus.MustNewConstMetric(dependencyUp, prometheus.GaugeValue, up, m.plugins.broker.ID(), label)
 	}
 }

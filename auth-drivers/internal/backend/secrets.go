@@ -28,6 +28,9 @@ func Redact(err error, attempt *auth.Attempt, others ...string) error {
 	if outage.IsUnreachable(err) {
 		redacted = outage.Unreachable(redacted)
 	}
+	if outage.IsUnavailable(err) {
+		redacted = outage.Unavailable(redacted)
+	}
 	if pause, throttled := outage.RetryAfter(err); throttled {
 		return outage.Throttled(redacted, pause)
 	}

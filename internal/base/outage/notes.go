@@ -5,9 +5,6 @@ import (
 	"time"
 )
 
-// noteMemory is how long a noted failure counts.
-const noteMemory = time.Minute
-
 type noteKey struct{}
 
 type note struct {
@@ -19,11 +16,9 @@ type note struct {
 // most logins from a cache, whose successes would hide an outage.
 func Note(notes *sync.Map, err error, now time.Time) { notes.Store(noteKey{}, note{err, now}) }
 
-// Noted returns the error of the latest request that was given to [Note], unless that is over a minute old.
-func Noted(notes *sync.Map, now time.Time) error {
+// Noted returns the time and the result of the latest request that was given to [Note].
+func Noted(notes *sync.Map) (at time.Time, cause error) {
 	value, _ := notes.Load(noteKey{})
-	if latest, found := value.(note); found && now.Sub(latest.at) < noteMemory {
-		return latest.cause
-	}
-	return nil
+	latest, _ := value.(note)
+	return latest.at, latest.cause
 }

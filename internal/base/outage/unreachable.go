@@ -20,3 +20,13 @@ func IsUnreachable(err error) bool {
 	}
 	return errors.As(err, new(unreachable)) || errors.As(err, new(*tls.CertificateVerificationError))
 }
+
+type unavailable struct{ error }
+
+func (u unavailable) Unwrap() error { return u.error }
+
+// Unavailable returns an error with the text and the chain of err, for which IsUnavailable reports true.
+func Unavailable(err error) error { return unavailable{err} }
+
+// IsUnavailable reports whether a backend has been reached, and has answered that it serves no one.
+func IsUnavailable(err error) bool { return errors.As(err, new(unavailable)) }

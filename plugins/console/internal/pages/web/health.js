@@ -76,13 +76,13 @@ export function needsAttention(f) {
 }
 
 /**
- * Reports whether doctor has found that an authenticator's outage on a server is over.
+ * Returns doctor's warning that an authenticator has failed on a server, and has not been used there since.
  * @param {string} name
  * @param {string} server
  */
-export function isMended(name, server) {
-  const mended = (/** @type {Finding} */ f) => f.state === "serving" && f.summary?.startsWith("answers again");
-  return Boolean(doctor.current?.rows.some((f) => f.name === name && f.server === server && mended(f)));
+export function doubtOf(name, server) {
+  const own = doctor.current?.rows.filter((f) => f.name === `auth:${name}` && f.server === server);
+  return own?.find((f) => f.summary?.startsWith("is in an unknown state"));
 }
 
 /**

@@ -3,7 +3,7 @@
 import { read } from "../backend.js";
 import { h } from "../dom.js";
 import { bytes, compact, count, duration, percent, rate, sum, unknown } from "../format.js";
-import { isMended, troubleOf } from "../health.js";
+import { doubtOf, troubleOf } from "../health.js";
 import { login } from "../login.js";
 import { Rates } from "../rates.js";
 import { linkTo } from "../route.js";
@@ -95,8 +95,9 @@ function authenticators(reports, rates) {
   const instances = reports.flatMap(({ server, data }) =>
     data.authenticators.map((a) => {
       const plugin = find(server, `auth/${a.name}`);
-      const failing = a.failing && !isMended(`auth:${a.name}`, server);
-      const fault = faultOf(`auth:${a.name}`, server, plugin, failing ? { state: "failing" } : undefined);
+      const doubt = doubtOf(a.name, server);
+      const own = a.failing ? { state: "failing" } : doubt && { state: "unknown", reason: doubt.summary };
+      const fault = faultOf(`auth:${a.name}`, server, plugin, own);
       const perSecond = rates.of(`${server} auth/${a.name}`, a.asked, data.now);
       return { ...a, server, plugin, fault, total: a.asked, rate: perSecond, time: a.call_time, refused: a.rejected };
     }),
@@ -242,7 +243,7 @@ function state({ instances, deployed }, slow) {
   if (!fault) return stack(badge("running", "ok"), [remark && h("div.remark.wrap", {}, h("bdi", {}, remark)), note]);
   const where = instances.length > 1 ? `On ${faulty.map((i) => i.server).join(", ")}` : "";
   const text = h("span.wrap.reason", {}, [where, fault.reason].filter(Boolean).join(": "));
-  return stack(badge(fault.state, fault.state === "starting" ? "warn" : "bad"), [text, note]);
+  return stack(badge(fault.state, ["starting", "unknown"].includes(fault.state) ? "warn" : "bad"), [text, note]);
 }
 
 /** @param {Entry} entry */
