@@ -79,8 +79,8 @@ func (p *probes) stop() {
 	p.running.Wait()
 }
 
-// probe tries the backend of an outage, and records and returns the result. A success ends the outage only if the latest
-// failure was one to reach the backend. One that was reached, and has answered with errors, may well do so still.
+// probe tries the backend of an outage, and records and returns the result. A success ends the outage only if the
+// latest failure was one to reach the backend. One that has answered with errors may well do so still.
 func (h *failureRecord) probe(ctx context.Context, driver prober, o Outage, now func() time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -58,7 +58,8 @@ func NewRegistry(drivers Drivers) (*Registry, error) {
 	}
 	for _, driver := range drivers.Auth {
 		d := driver.Describe()
-		if err := register(r.auth, "authenticator driver", d.Name, authDriver{driver: driver, description: d}); err != nil {
+		known := authDriver{driver: driver, description: d}
+		if err := register(r.auth, "authenticator driver", d.Name, known); err != nil {
 			return nil, err
 		}
 		if err := d.Validate(); err != nil {

@@ -192,7 +192,7 @@ func TestResendNeedsNoPermissionToTrace(t *testing.T) {
 	b.act("trace", object{"subject": "s.a"}).is(http.StatusForbidden, "_INBOX.")
 }
 
-// restrictedLeaf starts a hub and a leaf node with the domains "hub" and "edge". permissions are those of the leaf node.
+// restrictedLeaf starts a hub, and a leaf node with some permissions. Their domains are "hub" and "edge".
 func restrictedLeaf(t *testing.T, permissions, both string) (hub, edge *site) {
 	listen := freeport.Addr(t)
 	in := func(domain, users string) string {
@@ -214,7 +214,8 @@ func TestResendCrossesALeafNodeConnectionThatMayNotPublishToTheInbox(t *testing.
 	} {
 		t.Run("to a stream in "+domain, func(t *testing.T) {
 			t.Parallel()
-			console, origin := restrictedLeaf(t, permissions, script(t, "ingest", changingAfter(2, sightings["counter"])))
+			ingest := script(t, "ingest", changingAfter(2, sightings["counter"]))
+			console, origin := restrictedLeaf(t, permissions, ingest)
 			if domain == "hub" {
 				console, origin = origin, console
 			}
@@ -234,7 +235,7 @@ func TestResendCrossesALeafNodeConnectionThatMayNotPublishToTheInbox(t *testing.
 
 func TestTraceOfChangesGivesALeafNodeOnlyAResponse(t *testing.T) {
 	t.Parallel()
-	hub, edge := restrictedLeaf(t, `publish: ["s.>", "$JS.hub.API.INFO", "$JS.API.INFO"], subscribe: {deny: "hidden"}`, "")
+	hub, edge := restrictedLeaf(t, `publish: "s.>", subscribe: {deny: "hidden"}`, "")
 	addStream(t, hub.client("app"), "S", `"subjects": ["s.*"]`)
 	listener := hub.client("app")
 	events := natsgo.Subscribe(t, listener, ">")
