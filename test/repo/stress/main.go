@@ -33,7 +33,8 @@ func main() {
 	flag.BoolVar(&o.all, "all", false, "also repeat every package that runs in real time")
 	flag.IntVar(&o.busy, "busy", runtime.NumCPU(), "number of busy loops")
 	flag.IntVar(&o.runs, "runs", 20, "most runs of each changed test")
-	flag.DurationVar(&o.duration, "for", 10*time.Minute, "how long to run tests, after compiling them")
+	flag.DurationVar(&o.duration, "for", 10*time.Minute,
+		"how long to run tests, after compiling them; changed tests run once in any case")
 	flag.StringVar(&o.logs, "logs", os.TempDir(), "`folder` for the output of failed runs")
 	flag.Parse()
 	o.folders = flag.Args()
@@ -88,7 +89,7 @@ func stressPackages(ctx context.Context, o options, selected selection) (jobs []
 
 	fmt.Println("compiled; running for", o.duration)
 	deadline := time.Now().Add(o.duration)
-	runChangedOnce(jobs, deadline)
+	runChangedOnce(jobs)
 	busy, stop := context.WithCancel(ctx)
 	defer stop()
 	for range o.busy {

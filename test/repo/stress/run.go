@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -51,61 +52,56 @@ func (r runner) compile(ctx context.Context, t target) ([]*job, error) {
 		jobs = append(jobs, r.changedJob(ctx, t.tests))
 	}
 	if t.whole {
-		jobs = append(jobs, r.wholeJob(ctx))
+		whole, err := r.wholeJob(ctx)
+		if err != nil {
+			return nil, err
+		}
+		jobs = append(jobs, whole)
 	}
 	return jobs, nil
 }
 
 // changedJob runs the named tests, each at the smallest size at which it is not skipped.
 func (r runner) changedJob(ctx context.Context, tests []string) *job {
-	j := &job{name: r.folder + ", changed tests", changed: true, maxRuns: r.runs}
-	j.run = func(timeout time.Duration) error {
-		deadline := time.Now().Add(timeout)
-		skipped := slices.Clone(tests)
-		for _, s := range []size{defaultSize, extendedSize} {
-			out, err := r.run(ctx, "^("+strings.Join(skipped, "|")+")$", s, max(time.Until(deadline), time.Second))
-			skipped = slices.DeleteFunc(skipped, func(test string) bool {
-				return bytes.Contains(out, []byte("--- PASS: "+test+" "))
-			})
-			if err != nil || len(skipped) == 0 {
-				return err
-			}
+	run := func(tests []string, timeout time.Duration) ([]string, error) {
+		skipped, err := r.run(ctx, tests, defaultSize, timeout)
+		if err != nil || len(skipped) == 0 {
+			return nil, err
 		}
-		if len(skipped) == len(tests) {
-			return errSkipped
-		}
-		fmt.Printf("*** NOT TESTED: %s %s: %v\n", r.folder, strings.Join(skipped, " "), errSkipped)
-		tests = slices.DeleteFunc(tests, func(test string) bool { return slices.Contains(skipped, test) })
-		return nil
+		return r.run(ctx, skipped, extendedSize, timeout)
 	}
-	return j
+	name := r.folder + ", changed tests"
+	return &job{name: name, changed: true, maxRuns: r.runs, tests: slices.Clone(tests), run: run}
 }
 
-func (r runner) wholeJob(ctx context.Context) *job {
-	run := func(timeout time.Duration) error {
-		out, err := r.run(ctx, ".", defaultSize, timeout)
-		if err == nil && !bytes.Contains(out, []byte("--- PASS: ")) {
-			return errSkipped
-		}
-		return err
+// wholeJob runs all tests of the package. Their order is random, so a lack of time always leaves out other ones.
+func (r runner) wholeJob(ctx context.Context) (*job, error) {
+	out, err := r.command(ctx, r.binary, "-test.list=.").CombinedOutput()
+	if err != nil {
+		return nil, fmt.Errorf("listing the tests of %s: %w\n%s", r.folder, err, out)
 	}
-	return &job{name: r.folder + ", all tests", maxRuns: maxWholeRuns, run: run}
+	isOther := func(line string) bool { return !testName.MatchString(line) || strings.Contains(line, " ") }
+	tests := slices.DeleteFunc(strings.Split(string(out), "\n"), isOther)
+	rand.Shuffle(len(tests), func(a, b int) { tests[a], tests[b] = tests[b], tests[a] })
+	run := func(tests []string, timeout time.Duration) ([]string, error) {
+		return r.run(ctx, tests, defaultSize, timeout)
+	}
+	return &job{name: r.folder + ", all tests", maxRuns: maxWholeRuns, tests: tests, run: run}, nil
 }
 
 var cause = regexp.MustCompile(`(?m)^\s*(--- FAIL: |panic: |fatal error: |WARNING: DATA RACE).*`)
 
-// run runs the tests that match a pattern once, and returns their output. After a failure, that is in a file.
-func (r runner) run(ctx context.Context, pattern string, s size, timeout time.Duration) ([]byte, error) {
+// run runs some tests once, and returns those that were skipped. After a failure, their output is in a file.
+func (r runner) run(ctx context.Context, tests []string, s size, timeout time.Duration) (skipped []string, _ error) {
+	pattern := "^(" + strings.Join(tests, "|") + ")$"
 	command := r.command(ctx, r.binary, "-test.v", "-test.run="+pattern, "-test.timeout="+timeout.String())
 	command.Env = append(command.Env, string(s))
 	out, failure := command.CombinedOutput()
 	if failure == nil {
-		return out, nil
+		hasPassed := func(test string) bool { return bytes.Contains(out, []byte("--- PASS: "+test+" ")) }
+		return slices.DeleteFunc(slices.Clone(tests), hasPassed), nil
 	}
 	causes := cause.FindAll(out, maxCauses)
-	if len(causes) == 1 && bytes.Contains(causes[0], []byte("panic: test timed out")) {
-		failure = errTimedOut
-	}
 	log, err := r.keep(out)
 	if err != nil {
 		return nil, fmt.Errorf("failed: %w\n%s", errors.Join(failure, err), out)

@@ -105,3 +105,23 @@ func TestExtendedTestThatFailsOnceFailsTheRun(t *testing.T) {
 		t.Errorf("got %d failures:\n%s", failures, &out)
 	}
 }
+
+func TestChangedTestRunsAlthoughTheTimeIsUp(t *testing.T) {
+	testsize.BuildsProject(t)
+	t.Parallel()
+	folder := t.TempDir()
+	const source = "package p\nimport \"testing\"\nfunc TestA(*testing.T) {}\nfunc TestB(*testing.T) {}\n"
+	write(t, folder, map[string]string{"go.mod": "module p\ngo 1.26\n", "p_test.go": source})
+	o := options{runs: 5, duration: time.Nanosecond, logs: folder}
+	jobs, err := stressPackages(t.Context(), o, selection{folder: {tests: []string{"TestA"}, whole: true}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	failures := report(&out, jobs)
+	lines := strings.Split(out.String(), "\n")
+	isTrue := strings.HasPrefix(lines[0], "ok ") && strings.Contains(lines[1], "NOT TESTED")
+	if failures != 0 || !isTrue || !strings.Contains(lines[1], "0 of 2") {
+		t.Errorf("got %d failures:\n%s", failures, &out)
+	}
+}
