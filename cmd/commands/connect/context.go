@@ -35,6 +35,21 @@ func contextSettings(cmd *cli.Command) (settings, error) {
 	})
 }
 
+// SkipContext is for a use of a command that connects to no context's server, for the given reason. It says so if the
+// flag names a context. It refuses one with a JetStream domain, as the result would be taken for that domain's.
+// Internal use: only the commands need it.
+func SkipContext(cmd *cli.Command, reason string) error {
+	if !cmd.IsSet("context") {
+		return nil
+	}
+	c, err := readContext(cmd.String("context"))
+	if err == nil && c.Domain+c.APIPrefix != "" {
+		return usage.Errorf("--context names a JetStream domain, but %s; remove the flag", reason)
+	}
+	_, err = fmt.Fprintf(cmd.Root().ErrWriter, "note: --context has no effect, since %s\n", reason)
+	return err
+}
+
 // replaceLogins replaces the login in each URL of a list that has one, since nats.go prefers it to any other. The
 // argument and the result of replace include the "@".
 func replaceLogins(list string, replace func(login string) string) string {

@@ -38,10 +38,10 @@ var contextUses = map[string][]contextUse{
 	"bench request": {{args: "plain --msgs 1", sends: "plain"}},
 	"plugin test": {
 		{args: "SCRIPT --replay S --subjects S", sends: "API.STREAM.INFO.S"},
-		{args: "SCRIPT --message S --subjects S", prints: "--context needs --replay"},
+		{args: "SCRIPT --message S --subjects S", prints: "but only --replay connects"},
 	},
 	"plugin explain": {
-		{args: "orders"}, {args: "orders --monitor MONITOR", prints: "cannot be combined with --monitor"},
+		{args: "orders"}, {args: "orders --monitor MONITOR", prints: "but --monitor chooses the server"},
 	},
 	"plugin deploy":      {{args: "mask SCRIPT --on publish --subjects orders"}},
 	"plugin remove":      {{args: "mask"}, {args: "--all --owner $G"}},

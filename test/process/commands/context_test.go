@@ -22,6 +22,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/web"
 )
 
 type contextFields = map[string]any
@@ -231,6 +232,19 @@ func TestContextIsRefusedIfAFieldCannotBeApplied(t *testing.T) {
 	}
 	withContext(t, nil, "pub", "--context", "prd", "a", "b").run(t).expect(t, fails, `context "prd"`, "prod")
 	withContext(t, nil, "pub", "--context", "", "a", "b").run(t).expect(t, misused, "--context")
+}
+
+func TestCommandThatNeedsNoContextWorksWithOne(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Args: web.AnyPort})
+	fields := contextFields{"url": "nats://" + freeport.Addr(t)}
+	for _, args := range [][]string{
+		{"explain", "orders", "--monitor", web.Of(s, t).URL()},
+		{"test", file(t, "keep.js", "export default () => {}"), "--message", "orders", "--subjects", "orders"},
+	} {
+		words := append([]string{"plugin"}, append(args, "--context", "prod")...)
+		withContext(t, fields, words...).run(t).expect(t, succeeds, "--context has no effect")
+	}
 }
 
 func TestContextChoosesTheServerOfAnOperatorsCommand(t *testing.T) {

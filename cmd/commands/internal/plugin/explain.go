@@ -52,8 +52,10 @@ Costs are averages since the server started.
 			if cmd.Args().Len() != 1 {
 				return usage.Errorf("exactly one subject is required")
 			}
-			if cmd.IsSet("context") && cmd.String("monitor") != "" {
-				return usage.Errorf("--context cannot be combined with --monitor, which chooses the server itself")
+			if cmd.String("monitor") != "" {
+				if err := connect.SkipContext(cmd, "--monitor chooses the server"); err != nil {
+					return err
+				}
 			}
 			o := monitor.TransformzOptions{
 				Subject: cmd.Args().First(), Account: cmd.String("account"), Kind: strings.ToUpper(cmd.String("kind")),

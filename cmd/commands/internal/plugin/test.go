@@ -73,8 +73,10 @@ With --message, it runs one message in the same way, without a server, and print
 
 // runTest runs the kind of test that the flags select.
 func runTest(ctx context.Context, cmd *cli.Command, replay *replayer) error {
-	if cmd.IsSet("context") && !cmd.IsSet("replay") {
-		return usage.Errorf("--context needs --replay, since no other test connects to a server")
+	if !cmd.IsSet("replay") {
+		if err := connect.SkipContext(cmd, "only --replay connects to a server"); err != nil {
+			return err
+		}
 	}
 	if cmd.IsSet("message") {
 		return replay.runMessage(ctx, cmd)
