@@ -52,6 +52,8 @@ type Options struct {
 	Domain string
 	// sharing names the accounts that share the API with their leaf node connections.
 	sharing []string
+	// LongReplies puts the domain and the account hash into the reply subjects of deliveries and flow control.
+	LongReplies bool
 	// StaticAccounts says that an unknown account does not exist. Its streams are then leftovers, which health checks
 	// report as a warning. Otherwise the account may be one whose JWT has not arrived.
 	StaticAccounts bool
@@ -78,8 +80,6 @@ type Options struct {
 type Settings struct {
 	// Lax accepts API requests with unknown fields.
 	Lax bool
-	// LongReplies puts the domain and the account hash into the reply subjects of deliveries and flow control.
-	LongReplies bool
 	// MaxMemory and MaxFile limit the bytes in all streams of a storage type. A negative value means no limit.
 	MaxMemory, MaxFile int64
 	// MaxWindow limits a stream's duplicate window. 0 means no limit.
@@ -109,6 +109,8 @@ type JetStream struct {
 	cluster  *cluster // nil on a single server
 	settings atomic.Pointer[Settings]
 	starting atomic.Bool // accounts are still being enabled, so one that is missing may yet have JetStream
+	// longReplies begins as Options.LongReplies, and follows the reloads of a server.
+	longReplies atomic.Bool
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -154,6 +156,7 @@ func Start(o Options) (*JetStream, error) {
 	js.ctx, js.cancel = context.WithCancel(context.Background())
 	js.shutdown = newShutdown(js)
 	js.settings.Store(&o.Settings)
+	js.longReplies.Store(o.LongReplies)
 	js.starting.Store(o.enablesAccounts)
 	options := broker.ServiceOptions{Name: "jetstream", Handle: js.handle, Trace: traceAPI}
 	if o.Cluster != nil {

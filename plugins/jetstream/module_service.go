@@ -75,7 +75,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	settings, dir := s.settings(o), configured.StateDirectory(o)
 	js, err := Start(Options{
 		Broker: s.Broker(), Engine: s.Engine(), Clock: s.Clock, Log: s.Log,
-		Domain: o.JetStream.Domain, Settings: settings,
+		Domain: o.JetStream.Domain, Settings: settings, LongReplies: hasLongReplies(o),
 		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(),
 		withdrawn: &s.withdrawn, unreachable: &s.unreachable, deletions: s.openDeletions(ctx, dir),
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
@@ -208,6 +208,7 @@ func (s *moduleService) prepare(ctx context.Context, _, next *config.Options) (c
 			return // it failed to start during an earlier reload
 		}
 		js.Configure(s.settings(next))
+		js.longReplies.Store(hasLongReplies(next))
 		s.applyAccounts(js, next)
 		s.loadOwners(ctx, js)
 		s.warnOfUnserved(js, next)

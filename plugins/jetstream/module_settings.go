@@ -20,7 +20,6 @@ func configuredSettings(o *config.Options) Settings {
 	j := o.JetStream
 	settings := Settings{
 		Lax: !j.Strict, MaxConsumers: defaultMaxConsumers, MaxBuffered: j.MaxBufferedSize,
-		LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
 	}
 	settings.MaxRequests = int(cmp.Or(j.RequestQueueLimit, defaultMaxRequests))
 	settings.MaxInfos = cmp.Or(int(j.InfoQueueLimit), settings.MaxRequests)
@@ -80,3 +79,5 @@ func checkLimitChange(old, next int64) error {
 	}
 	return nil
 }
+
+func hasLongReplies(o *config.Options) bool { return o.Identity.FeatureFlags["js_ack_fc_v2"] }

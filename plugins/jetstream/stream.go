@@ -116,9 +116,8 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	contract.ServiceOf(s.service).RunInTurns()
 	contract.ServiceOf(s.service).RefuseOnlyIf(s.publisher.gate.allowsOverflow)
 	s.consumers = consumer.NewSet(consumer.Options{
-		Env: s.Stream, Stream: s, Service: s.service,
-		LongReplies: func() bool { return js.settings.Load().LongReplies },
-		Interest:    &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil, Changed: s.consumerChanged,
+		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.longReplies.Load,
+		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil, Changed: s.consumerChanged,
 	})
 	s.upstreams = mirror.NewSet(s.Stream, s, existing != nil)
 	s.scheduler = schedule.New(s.Stream, s)
