@@ -382,5 +382,6 @@ func TestAcceptedResponsesHaveOneMeaning(t *testing.T) {
 func FuzzResponse(f *testing.F) {
 	f.Add(`{"user": "a", "account": "A", "publish": [], "subscribe": ["a"], "expires": 1}`)
 	f.Add(`{"result": "allow", "publish": {"deny": "a"}, "allow_responses": {"max": 1, "expires": "1s"}}`)
+	f.Add(`{"user": "a", "streams": {"S/{{user()}}": "consume"}, "kv": {"*": "read"}, "objects": {}}`)
 	f.Fuzz(func(t *testing.T, text string) { checkResponse(t, text) })
 }

@@ -147,6 +147,9 @@ func staticOnly(n *option.Node, p *auth.Permissions) {
 	if p.Responses != nil {
 		n.Errorf("Cluster permissions do not support dynamic responses")
 	}
+	if p.Rights != nil {
+		n.Errorf("Cluster permissions do not support streams, kv or objects: give those rights to users")
+	}
 	for _, s := range []auth.Subjects{p.Publish, p.Subscribe} {
 		if s.AllowTopics != nil || s.DenyTopics != nil || s.Authorize != nil {
 			n.Errorf("Cluster permissions do not support allow_topics, deny_topics or authorize: use allow and deny")

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/config/digest"
 	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/internal/base/snippet"
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -153,6 +154,9 @@ func protectionsIn(v *option.Value, at location) (all []string) {
 		return []string{at.child("allow").String()}
 	case (name == "publish" || name == "subscribe") && deniesAll(v): // no allow list permits less
 		all = []string{at.child("allow").String()}
+	case at.holdsRights(): // they imply both allow lists
+		block := strings.TrimSuffix(at.String(), name)
+		return []string{block + "publish.allow", block + "subscribe.allow"}
 	case slices.Contains(protectingOptions, name):
 		all = []string{at.String()}
 	}
@@ -162,6 +166,12 @@ func protectionsIn(v *option.Value, at location) (all []string) {
 		}
 	}
 	return all
+}
+
+// holdsRights reports whether a location is that of the rights to one kind of object, in a block of permissions.
+func (l location) holdsRights() bool {
+	isKind := slices.Contains(auth.RightKinds(), auth.RightKind(l.name()))
+	return isKind && len(l.path) > 1 && strings.Contains(l.path[len(l.path)-2], "permission")
 }
 
 // loginsIn is protectionsIn for a list of users or authenticators, whose entries it tells apart by their names.

@@ -597,6 +597,10 @@ var spelled = []struct {
 		allow_topics = "a/#"
 		deny_topics = [ "a/{{user()}}" ]
 		authorize = "b.>"`},
+	{"authorization { default_permissions { %s } }", `
+		streams = { S: read }
+		kv = { b: write }
+		objects = { b: read }`},
 	{"auth: [ { %s } ]", `
 		process = "./p"
 		wasm = m.wasm

@@ -98,6 +98,21 @@ func (t settingsBuilder) permissions(p *auth.Permissions) *option.Value {
 		fields = append(fields, t.field("allow_responses", t.block(
 			t.field("max", t.number(int64(r.Max))), t.field("expires", t.text(r.Expires.String())))))
 	}
+	if p.Rights != nil {
+		for _, kind := range auth.RightKinds() {
+			fields = append(fields, t.field(string(kind), t.rights(p.Rights, kind)))
+		}
+	}
+	return t.block(fields...)
+}
+
+func (t settingsBuilder) rights(all []auth.Right, kind auth.RightKind) *option.Value {
+	var fields []option.Field
+	for _, right := range all {
+		if right.Kind == kind {
+			fields = append(fields, t.field(right.Name, t.text(string(right.Access))))
+		}
+	}
 	return t.block(fields...)
 }
 
@@ -126,6 +141,14 @@ func sameSettings(a, b *option.Value) bool {
 	}
 	return option.Same(a.Variable, b.Variable) && slices.EqualFunc(a.List, b.List, sameSettings) &&
 		slices.EqualFunc(a.Fields, b.Fields, func(f, g option.Field) bool {
-			return strings.EqualFold(f.Key, g.Key) && sameSettings(f.Value, g.Value)
+			return strings.EqualFold(f.Key, g.Key) && sameSettings(f.Value, g.Value) && sameNames(f, g)
 		})
+}
+
+// sameNames compares the keys in two blocks of rights by their case too, since they are the names of streams.
+func sameNames(a, b option.Field) bool {
+	if a.Value == nil || !slices.Contains(auth.RightKinds(), auth.RightKind(strings.ToLower(a.Key))) {
+		return true
+	}
+	return slices.EqualFunc(a.Value.Fields, b.Value.Fields, func(f, g option.Field) bool { return f.Key == g.Key })
 }

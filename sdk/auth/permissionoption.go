@@ -22,7 +22,7 @@ func PermissionsOption(name string) *option.Of[*Permissions] {
 	})
 }
 
-// refuseDriverPlaceholders reports the placeholders in topics that only the rules of a driver can replace.
+// refuseDriverPlaceholders reports the placeholders in topics and rights that only the rules of a driver can replace.
 func refuseDriverPlaceholders(n *option.Node, p *Permissions) {
 	for _, s := range []Subjects{p.Publish, p.Subscribe} {
 		for _, filter := range slices.Concat(s.AllowTopics, s.DenyTopics) {
@@ -30,6 +30,11 @@ func refuseDriverPlaceholders(n *option.Node, p *Permissions) {
 			if err := validateTopic(filter); err != nil && !isReported {
 				n.Errorf("%v", err)
 			}
+		}
+	}
+	for _, right := range p.Rights {
+		if err := right.Validate(); err != nil {
+			n.Errorf("%v", err)
 		}
 	}
 }
@@ -58,6 +63,7 @@ func permissionsBlock(name string, adjust func(*option.Node, *Permissions)) *opt
 			Publish:   publishOption.Get(s),
 			Subscribe: subscribeOption.Get(s),
 			Responses: responsesOption.Get(s),
+			Rights:    rightsOf(s),
 		}
 		if p.Responses != nil && p.Publish.Allow == nil {
 			// With allow_responses, publishing is no longer allowed by default.
@@ -66,7 +72,7 @@ func permissionsBlock(name string, adjust func(*option.Node, *Permissions)) *opt
 		if adjust != nil {
 			adjust(n, p)
 		}
-		return p
+		return new(p.WithClosedLists())
 	}).Fields(permissionsTable)
 }
 
@@ -78,8 +84,9 @@ var (
 	responsesOption = option.Custom("allow_responses", "boolean or block", readResponses).
 			Alias("publish_allow_responses").Fields(responsesTable).
 			Doc("Allow replies to requests that the connection received.")
-	permissionsTable = option.NewTable(publishOption, subscribeOption, responsesOption).
-				Unknown(`Unknown field "{key}" parsing permissions`)
+	permissionsTable = option.NewTable(
+		publishOption, subscribeOption, responsesOption, streamsOption, kvOption, objectsOption,
+	).Unknown(`Unknown field "{key}" parsing permissions`)
 )
 
 // subjectsOption returns the option for publish or subscribe permissions. A plain list is an allow list.

@@ -13,6 +13,19 @@ type Permissions struct {
 	Subscribe Subjects // entries may be "subject queue"
 	// Responses, if set, lets the connection publish to the reply subjects of messages that it has received.
 	Responses *Responses
+	// Rights name streams, consumers and buckets. Unless it is nil, a side without an allow list allows nothing more.
+	// With any right, the connection may also subscribe to inboxes of its own.
+	Rights []Right `json:",omitempty"`
+	// Holder is set by the server at the login of a user with rights.
+	Holder Holder `json:",omitzero"`
+}
+
+// Holder has what the server needs to apply a user's rights.
+type Holder struct {
+	// ID is the same on all connections of the user. It marks the user's own consumers.
+	ID string
+	// Domain is the JetStream domain of the user's account, or "".
+	Domain string
 }
 
 // Subjects is the permissions for one direction. If Allow, AllowTopics and Authorize are all nil, everything is
@@ -65,7 +78,8 @@ func (e *SubjectError) Error() string {
 }
 
 // Validate returns a *SubjectError for the first entry that is not a subject, or
-// for subscriptions a subject and a queue group. It also checks the topic filters. A nil *Permissions is valid.
+// for subscriptions a subject and a queue group. It also checks the topic filters and the rights. A nil *Permissions
+// is valid.
 func (p *Permissions) Validate() error {
 	if p == nil {
 		return nil
@@ -85,6 +99,11 @@ func (p *Permissions) Validate() error {
 			if err := validateTopic(filter); err != nil {
 				return err
 			}
+		}
+	}
+	for _, right := range p.Rights {
+		if err := right.Validate(); err != nil {
+			return err
 		}
 	}
 	return nil

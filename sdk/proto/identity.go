@@ -38,7 +38,11 @@ func encodePermissions(p *auth.Permissions) *pluginpb.Permissions {
 	if p == nil {
 		return nil
 	}
-	m := &pluginpb.Permissions{Publish: encodeSubjects(p.Publish), Subscribe: encodeSubjects(p.Subscribe)}
+	closed := p.WithClosedLists()
+	m := &pluginpb.Permissions{Publish: encodeSubjects(closed.Publish), Subscribe: encodeSubjects(closed.Subscribe)}
+	for _, r := range p.Rights {
+		m.Rights = append(m.Rights, &pluginpb.Right{Kind: string(r.Kind), Name: r.Name, Access: string(r.Access)})
+	}
 	if r := p.Responses; r != nil {
 		m.Responses = &pluginpb.Responses{Max: int64(r.Max), Expires: encodeDuration(r.Expires)}
 	}
@@ -50,6 +54,10 @@ func decodePermissions(m *pluginpb.Permissions) *auth.Permissions {
 		return nil
 	}
 	p := &auth.Permissions{Publish: decodeSubjects(m.GetPublish()), Subscribe: decodeSubjects(m.GetSubscribe())}
+	for _, r := range m.GetRights() {
+		right := auth.Right{Kind: auth.RightKind(r.GetKind()), Name: r.GetName(), Access: auth.Access(r.GetAccess())}
+		p.Rights = append(p.Rights, right)
+	}
 	if r := m.GetResponses(); r != nil {
 		p.Responses = &auth.Responses{Max: int(r.GetMax()), Expires: r.GetExpires().AsDuration()}
 	}

@@ -72,7 +72,7 @@ func (f *filler) fill(v reflect.Value) {
 		f.fill(v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			setByBroker := []string{"Lookups", "TopicWildcards", "KeepsDefaults"}
+			setByBroker := []string{"Lookups", "TopicWildcards", "KeepsDefaults", "Holder"}
 			if !slices.Contains(setByBroker, v.Type().Field(i).Name) {
 				f.fill(v.Field(i))
 			}

@@ -7,10 +7,14 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // JSONFields names the fields of a record that both drivers receive as JSON.
-var JSONFields = []string{"publish", "subscribe", "allow_responses", "tags", "max_payload", "max_subscriptions"}
+var JSONFields = []string{
+	"publish", "subscribe", "allow_responses", "streams", "kv", "objects", "tags", "max_payload", "max_subscriptions",
+}
 
 // SetJSON sets one of JSONFields.
 func (r *Record) SetJSON(field string, text []byte) (err error) {
@@ -21,6 +25,8 @@ func (r *Record) SetJSON(field string, text []byte) (err error) {
 		r.Subscribe, err = parseSubjects(field, text)
 	case "allow_responses":
 		r.Responses, err = parseResponses(text)
+	case "streams", "kv", "objects":
+		err = r.addRights(auth.RightKind(field), text)
 	case "tags":
 		r.Tags, err = parseTags(text)
 	case "max_payload":

@@ -73,6 +73,28 @@ func parseOneOrMany(text []byte) []string {
 	return []string{subject}
 }
 
+// addRights reads an object that gives each name a right. permissionsOf checks the names.
+func (r *Record) addRights(kind auth.RightKind, text []byte) error {
+	malformed := fmt.Errorf(`%s must be a JSON object such as {"NAME": "read"}, or {} for no rights`, kind)
+	members, err := ReadMembers(text)
+	if err != nil {
+		return malformed
+	}
+	if err := members.Check(members.Names()...); err != nil {
+		return fmt.Errorf("%s: %w", kind, err)
+	}
+	rights := []auth.Right{}
+	for _, name := range members.Names() {
+		right := auth.Right{Kind: kind, Name: name}
+		if json.Unmarshal(members.Value(name), &right.Access) != nil {
+			return malformed
+		}
+		rights = append(rights, right)
+	}
+	r.Rights = auth.AppendRights(r.Rights, rights)
+	return nil
+}
+
 func parseResponses(text []byte) (*auth.Responses, error) {
 	responses := &auth.Responses{Max: auth.DefaultMaxResponses, Expires: auth.DefaultResponseExpires}
 	switch string(text) {
@@ -121,7 +143,14 @@ func parseResponseExpiry(text []byte) (time.Duration, error) {
 
 // permissionsOf fills in the user's name. It returns nil if the record says nothing about permissions.
 func (r *Record) permissionsOf(user string) (*auth.Permissions, error) {
-	p := r.Permissions
+	p := r.WithClosedLists()
+	for i, right := range p.Rights {
+		var err error
+		p.Rights[i], err = right.ForUser(user)
+		if err != nil {
+			return nil, err
+		}
+	}
 	if p.Responses != nil && p.Publish.Allow == nil {
 		p.Publish.Allow = []string{} // as in the configuration
 	}

@@ -78,6 +78,19 @@ func TestPlaceholdersExpandInEveryList(t *testing.T) {
 	}
 }
 
+func TestPlaceholdersExpandInTheNamesOfRights(t *testing.T) {
+	t.Parallel()
+	v := admit(t, `[{"permissions": {"streams": {"{{claim(https://a.b/t)}}/{{user()}}": "consume"}}}]`,
+		auth.Identity{User: "jo/doe"}, map[string][]string{"https://a.b/t": {"ORDERS", "*"}})
+	want := []auth.Right{
+		{Kind: auth.Streams, Name: "ORDERS/jo%2Fdoe", Access: auth.Consume},
+		{Kind: auth.Streams, Name: "%2A/jo%2Fdoe", Access: auth.Consume},
+	}
+	if p := v.Identity.Permissions; !slices.Equal(p.Rights, want) || p.Validate() != nil {
+		t.Errorf("got %+v", p)
+	}
+}
+
 func TestAccountTakesExactlyOneValue(t *testing.T) {
 	t.Parallel()
 	const rules = `[{"account": "c-{{claim(org)}}"}]`

@@ -17,9 +17,10 @@ const (
 
 // template is permissions with placeholders.
 type template struct {
-	base  auth.Permissions
-	lists [][]pattern // in the order of listsOf
-	names []string    // the arguments of the placeholders
+	base   auth.Permissions
+	lists  [][]pattern // in the order of listsOf
+	rights []pattern   // the names of base.Rights
+	names  []string    // the arguments of the placeholders
 }
 
 // pattern is one subject of a permission.
@@ -66,11 +67,20 @@ func parseTemplate(p *auth.Permissions, function string) (*template, error) {
 				return nil, fmt.Errorf("%s %q: %w", list.kind, subject, err)
 			}
 			t.lists[i] = append(t.lists[i], parsed)
-			for _, s := range parsed {
-				found = found || s.placeholder
-				if s.name != "" {
-					t.names = append(t.names, s.name)
-				}
+		}
+	}
+	for _, right := range p.Rights {
+		parsed, err := parseWithSeparators(right.Name, function, "/")
+		if err != nil {
+			return nil, fmt.Errorf("%s %q: %w", right.Kind, right.Name, err)
+		}
+		t.rights = append(t.rights, parsed)
+	}
+	for _, parsed := range append(slices.Concat(t.lists...), t.rights...) {
+		for _, s := range parsed {
+			found = found || s.placeholder
+			if s.name != "" {
+				t.names = append(t.names, s.name)
 			}
 		}
 	}
@@ -81,6 +91,11 @@ func parseTemplate(p *auth.Permissions, function string) (*template, error) {
 }
 
 func parsePattern(subject, function string) (pattern, error) {
+	return parseWithSeparators(subject, function, ". \t")
+}
+
+// parseWithSeparators reads a text whose tokens end at any of the separators.
+func parseWithSeparators(subject, function, separators string) (pattern, error) {
 	var parsed pattern
 	for {
 		literal, rest, found := strings.Cut(subject, opening)
@@ -91,7 +106,7 @@ func parsePattern(subject, function string) (pattern, error) {
 			return append(parsed, segment{text: literal}), nil
 		}
 		// With "{{a}}-{{b}}", the values "x-y" and "z" would give the same token as "x" and "y-z".
-		if len(parsed) > 0 && !strings.ContainsAny(literal, ". \t") {
+		if len(parsed) > 0 && !strings.ContainsAny(literal, separators) {
 			return nil, errors.New("a token can contain only one placeholder")
 		}
 		call, rest, found := strings.Cut(rest, closing)
@@ -146,6 +161,18 @@ func (t *template) expand(user string, values func(name string) []string) (*auth
 				return nil, err
 			}
 			*list.entries = append(*list.entries, subjects...)
+		}
+	}
+	if len(p.Rights) > 0 {
+		p.Rights = nil
+	}
+	for i, right := range t.base.Rights {
+		names, err := t.rights[i].expand(user, values, maxSubjects-len(p.Rights))
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			p.Rights = append(p.Rights, auth.Right{Kind: right.Kind, Name: name, Access: right.Access})
 		}
 	}
 	return &p, nil

@@ -1,6 +1,7 @@
 package configured
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -14,6 +15,7 @@ const fullWeight = 100
 // JoinDomain adds the subject mappings with which an account reaches the API, key-value buckets and object stores as
 // $JS.<domain>.API. Mappings that the account already has for those subjects are kept.
 func JoinDomain(d *account.Definition, domain string) error {
+	d.Domain = cmp.Or(d.Domain, domain) // a default domain comes first
 	for _, group := range []string{"INFO", "STREAM.>", "CONSUMER.>", "DIRECT.>", "META.>", "SERVER.>", "ACCOUNT.>"} {
 		if err := addDomainMapping(d, domain, group, "$JS.API."+group); err != nil {
 			return err

@@ -34,6 +34,9 @@ func (f *Findings) checkPermissions(field option.Field) {
 		f.Unprotected.Errorf(field.Pos, "%q includes a file that is missing or empty, so it may permit more than it "+
 			"should: restore that file. To do without its restrictions, remove its include", field.Key)
 	}
+	if has(block, "streams", "kv", "objects") { // with rights, an empty list permits nothing
+		return
+	}
 	responses := member(block, "allow_responses", "publish_allow_responses")
 	allowsResponses := responses != nil && (responses.Bool || responses.Kind == option.Map)
 	for _, side := range block.Fields {

@@ -107,6 +107,12 @@ func (t *LoginTrace) Print(w io.Writer) error {
 		fmt.Fprintf(table, "\nuser\t%s\naccount\t%s\n", Text(r.User), Text(r.Account))
 		fmt.Fprintf(table, "publish\t%s\n", describeSubjects(r.Permissions.Publish))
 		fmt.Fprintf(table, "subscribe\t%s\n", describeSubjects(r.Permissions.Subscribe))
+		if len(r.Permissions.Rights) > 0 {
+			fmt.Fprintln(table, "inboxes\tits own")
+		}
+		for _, right := range r.Permissions.Rights {
+			fmt.Fprintf(table, "%s\t%s: %s\n", Text(string(right.Kind)), Text(right.Name), Text(string(right.Access)))
+		}
 		if responses := r.Permissions.Responses; responses != nil {
 			fmt.Fprintf(table, "allow_responses\tmax %d, expires %v\n", responses.Max, responses.Expires)
 		}

@@ -116,7 +116,10 @@ func withAllowLists(p *auth.Permissions) *auth.Permissions {
 	if p == nil {
 		return nil
 	}
-	explicit := *p
+	explicit := p.WithClosedLists()
+	if len(p.Rights) == 0 {
+		explicit.Rights = nil
+	}
 	for _, s := range []*auth.Subjects{&explicit.Publish, &explicit.Subscribe} {
 		if s.Allow == nil && s.Restricts() {
 			s.Allow = []string{}

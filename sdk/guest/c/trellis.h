@@ -434,11 +434,21 @@ typedef struct {
     int64_t expires; /* nanoseconds; 0 means 2 minutes, and a negative value no limit */
 } trellis_responses;
 
+/* The rights to one kind of object. Each list has names, or "*" for all of the kind. */
+typedef struct {
+    trellis_list read;
+    trellis_list consume; /* "STREAM/CONSUMER" names one durable consumer */
+} trellis_stream_rights;
+
+typedef struct {
+    trellis_list read, write;
+} trellis_bucket_rights;
+
 /* The value of a limit that allows nothing. 0 sets no limit. */
 enum { TRELLIS_ALLOW_NONE = -1 };
 
 /* The identity for trellis_accept_full. Initialize it by member names, since more may be added. Members that are zero
-   count as unset. Without publish, subscribe and responses, the user gets the account's default permissions. */
+   count as unset. Without publish, subscribe, responses and rights, the user gets the account's default permissions. */
 typedef struct {
     trellis_bytes user;         /* the name shown in logs and monitoring */
     int renamed;                /* shows user in place of what the client has sent, such as a token */
@@ -459,6 +469,9 @@ typedef struct {
     trellis_list authorize_publish, authorize_subscribe;
     /* MQTT topic filters. The broker adds their subjects to the lists of publish and subscribe. */
     trellis_permission publish_topics, subscribe_topics;
+    /* Rights to streams and buckets. If any of these lists is set, an allow list that is not allows nothing more. */
+    trellis_stream_rights streams;
+    trellis_bucket_rights kv, objects;
 } trellis_full_identity;
 
 /* In a re-check, returns the proof of the identity that this driver has accepted. It is empty otherwise. */
@@ -488,22 +501,45 @@ static inline void trellis_write_permission(uint32_t number, const trellis_permi
     trellis_end(subjects);
 }
 
+static inline void trellis_write_rights(const char *kind, trellis_list names, const char *access) {
+    for (uint32_t i = 0; i < names.count; i++) {
+        uint32_t right = trellis_begin(4);
+        trellis_text(1, trellis_string(kind));
+        trellis_text(2, names.at[i]);
+        trellis_text(3, trellis_string(access));
+        trellis_end(right);
+    }
+}
+
 static inline void trellis_write_permissions(const trellis_full_identity *id) {
+    int has_rights = id->streams.read.at || id->streams.consume.at || id->kv.read.at || id->kv.write.at ||
+                     id->objects.read.at || id->objects.write.at;
     int has_lists = trellis_has_lists(&id->publish) || trellis_has_lists(&id->subscribe) ||
                     trellis_has_lists(&id->publish_topics) || trellis_has_lists(&id->subscribe_topics) ||
                     id->authorize_publish.at || id->authorize_subscribe.at;
     int has_responses = id->responses.allow || id->responses.max || id->responses.expires;
-    if (!has_lists && !has_responses)
+    if (!has_lists && !has_responses && !has_rights)
         return;
     uint32_t permissions = trellis_begin(5);
-    trellis_write_permission(1, &id->publish, id->authorize_publish, &id->publish_topics);
-    trellis_write_permission(2, &id->subscribe, id->authorize_subscribe, &id->subscribe_topics);
+    trellis_permission publish = id->publish, subscribe = id->subscribe;
+    if (has_rights && !publish.allow.at) /* also for a broker that skips the rights */
+        publish.allow = TRELLIS_EMPTY_LIST;
+    if (has_rights && !subscribe.allow.at)
+        subscribe.allow = TRELLIS_EMPTY_LIST;
+    trellis_write_permission(1, &publish, id->authorize_publish, &id->publish_topics);
+    trellis_write_permission(2, &subscribe, id->authorize_subscribe, &id->subscribe_topics);
     if (has_responses) {
         uint32_t responses = trellis_begin(3);
         trellis_number(1, id->responses.max);
         trellis_number(2, id->responses.expires);
         trellis_end(responses);
     }
+    trellis_write_rights("streams", id->streams.read, "read");
+    trellis_write_rights("streams", id->streams.consume, "consume");
+    trellis_write_rights("kv", id->kv.read, "read");
+    trellis_write_rights("kv", id->kv.write, "write");
+    trellis_write_rights("objects", id->objects.read, "read");
+    trellis_write_rights("objects", id->objects.write, "write");
     trellis_end(permissions);
 }
 

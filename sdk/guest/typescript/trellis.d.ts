@@ -190,6 +190,15 @@ declare module "trellis" {
     subscribe?: Permission;
     /** Permits replies to received requests: by default one, within "2m". Other subjects then need an allow list. */
     allow_responses?: boolean | { max?: number; expires?: string };
+    /**
+     * Rights to streams by name. "STREAM/CONSUMER" names one durable consumer, and "*" all streams. With streams, kv or
+     * objects, a publish or subscribe that is left out allows nothing more.
+     */
+    streams?: Record<string, "read" | "consume">;
+    /** Rights to key-value buckets by name. */
+    kv?: Record<string, "read" | "write">;
+    /** Rights to object stores by name. */
+    objects?: Record<string, "read" | "write">;
     /** When the connection is closed. A number is in seconds since 1970. */
     expires?: Date | number;
     /** Labels for monitoring and for transforms. */

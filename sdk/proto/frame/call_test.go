@@ -54,7 +54,7 @@ func (f *filler) fill(t *testing.T, v reflect.Value) {
 		f.fill(t, v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			stayInBroker := []string{"TimesOnly", "Lookups", "TopicWildcards", "KeepsDefaults"}
+			stayInBroker := []string{"TimesOnly", "Lookups", "TopicWildcards", "KeepsDefaults", "Holder"}
 			if !slices.Contains(stayInBroker, v.Type().Field(i).Name) {
 				f.fill(t, v.Field(i))
 			}

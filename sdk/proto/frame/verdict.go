@@ -35,9 +35,19 @@ func identity(r *fieldCodec, id *auth.Identity) {
 }
 
 func permissions(r *fieldCodec, p *auth.Permissions) {
+	if !r.reading && p.Rights != nil {
+		p = new(p.WithClosedLists())
+	}
 	nested(r, 1, &p.Publish, subjects)
 	nested(r, 2, &p.Subscribe, subjects)
 	optional(r, 3, &p.Responses, responses)
+	list(r, 4, &p.Rights, right)
+}
+
+func right(r *fieldCodec, v *auth.Right) {
+	r.text(1, (*string)(&v.Kind))
+	r.text(2, &v.Name)
+	r.text(3, (*string)(&v.Access))
 }
 
 // subjects encodes or decodes auth.Subjects. Field 3 distinguishes an empty Allow, which permits nothing, from a nil

@@ -270,7 +270,7 @@ func (x Export_Response) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Export_Response.Descriptor instead.
 func (Export_Response) EnumDescriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{44, 0}
+	return file_plugin_proto_rawDescGZIP(), []int{45, 0}
 }
 
 type DescribeRequest struct {
@@ -2442,10 +2442,13 @@ func (x *Identity) GetDriver() string {
 }
 
 type Permissions struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Publish       *Subjects              `protobuf:"bytes,1,opt,name=publish,proto3" json:"publish,omitempty"`
-	Subscribe     *Subjects              `protobuf:"bytes,2,opt,name=subscribe,proto3" json:"subscribe,omitempty"` // entries may be "subject queue"
-	Responses     *Responses             `protobuf:"bytes,3,opt,name=responses,proto3" json:"responses,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Publish   *Subjects              `protobuf:"bytes,1,opt,name=publish,proto3" json:"publish,omitempty"`
+	Subscribe *Subjects              `protobuf:"bytes,2,opt,name=subscribe,proto3" json:"subscribe,omitempty"` // entries may be "subject queue"
+	Responses *Responses             `protobuf:"bytes,3,opt,name=responses,proto3" json:"responses,omitempty"`
+	// With any right, an empty allow list allows nothing. Set "nothing" on such a side too, because a server of 0.12 or
+	// earlier ignores this field.
+	Rights        []*Right `protobuf:"bytes,4,rep,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2501,6 +2504,74 @@ func (x *Permissions) GetResponses() *Responses {
 	return nil
 }
 
+func (x *Permissions) GetRights() []*Right {
+	if x != nil {
+		return x.Rights
+	}
+	return nil
+}
+
+// Right lets a user work with one stream, consumer or bucket.
+type Right struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`     // "streams", "kv" or "objects"
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`     // "*" for all of the kind; "STREAM/CONSUMER" for one durable consumer
+	Access        string                 `protobuf:"bytes,3,opt,name=access,proto3" json:"access,omitempty"` // "read"; "consume" for streams; "write" for buckets
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Right) Reset() {
+	*x = Right{}
+	mi := &file_plugin_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Right) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Right) ProtoMessage() {}
+
+func (x *Right) ProtoReflect() protoreflect.Message {
+	mi := &file_plugin_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Right.ProtoReflect.Descriptor instead.
+func (*Right) Descriptor() ([]byte, []int) {
+	return file_plugin_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *Right) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Right) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Right) GetAccess() string {
+	if x != nil {
+		return x.Access
+	}
+	return ""
+}
+
 // Subjects allows the subjects in allow, except those in deny. An empty allow list allows all subjects, unless the
 // field "nothing" is true.
 type Subjects struct {
@@ -2522,7 +2593,7 @@ type Subjects struct {
 
 func (x *Subjects) Reset() {
 	*x = Subjects{}
-	mi := &file_plugin_proto_msgTypes[29]
+	mi := &file_plugin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2534,7 +2605,7 @@ func (x *Subjects) String() string {
 func (*Subjects) ProtoMessage() {}
 
 func (x *Subjects) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[29]
+	mi := &file_plugin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2547,7 +2618,7 @@ func (x *Subjects) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subjects.ProtoReflect.Descriptor instead.
 func (*Subjects) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{29}
+	return file_plugin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Subjects) GetAllow() []string {
@@ -2609,7 +2680,7 @@ type Responses struct {
 
 func (x *Responses) Reset() {
 	*x = Responses{}
-	mi := &file_plugin_proto_msgTypes[30]
+	mi := &file_plugin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2692,7 @@ func (x *Responses) String() string {
 func (*Responses) ProtoMessage() {}
 
 func (x *Responses) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[30]
+	mi := &file_plugin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2705,7 @@ func (x *Responses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Responses.ProtoReflect.Descriptor instead.
 func (*Responses) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{30}
+	return file_plugin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Responses) GetMax() int64 {
@@ -2660,7 +2731,7 @@ type ResolveRequest struct {
 
 func (x *ResolveRequest) Reset() {
 	*x = ResolveRequest{}
-	mi := &file_plugin_proto_msgTypes[31]
+	mi := &file_plugin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2672,7 +2743,7 @@ func (x *ResolveRequest) String() string {
 func (*ResolveRequest) ProtoMessage() {}
 
 func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[31]
+	mi := &file_plugin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2685,7 +2756,7 @@ func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveRequest.ProtoReflect.Descriptor instead.
 func (*ResolveRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{31}
+	return file_plugin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ResolveRequest) GetAccount() string {
@@ -2705,7 +2776,7 @@ type ResolveResponse struct {
 
 func (x *ResolveResponse) Reset() {
 	*x = ResolveResponse{}
-	mi := &file_plugin_proto_msgTypes[32]
+	mi := &file_plugin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2717,7 +2788,7 @@ func (x *ResolveResponse) String() string {
 func (*ResolveResponse) ProtoMessage() {}
 
 func (x *ResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[32]
+	mi := &file_plugin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2730,7 +2801,7 @@ func (x *ResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveResponse.ProtoReflect.Descriptor instead.
 func (*ResolveResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{32}
+	return file_plugin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResolveResponse) GetAccount() *Account {
@@ -2756,7 +2827,7 @@ type DocumentRequest struct {
 
 func (x *DocumentRequest) Reset() {
 	*x = DocumentRequest{}
-	mi := &file_plugin_proto_msgTypes[33]
+	mi := &file_plugin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2768,7 +2839,7 @@ func (x *DocumentRequest) String() string {
 func (*DocumentRequest) ProtoMessage() {}
 
 func (x *DocumentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[33]
+	mi := &file_plugin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2781,7 +2852,7 @@ func (x *DocumentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentRequest.ProtoReflect.Descriptor instead.
 func (*DocumentRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{33}
+	return file_plugin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DocumentRequest) GetAccount() string {
@@ -2801,7 +2872,7 @@ type DocumentResponse struct {
 
 func (x *DocumentResponse) Reset() {
 	*x = DocumentResponse{}
-	mi := &file_plugin_proto_msgTypes[34]
+	mi := &file_plugin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2813,7 +2884,7 @@ func (x *DocumentResponse) String() string {
 func (*DocumentResponse) ProtoMessage() {}
 
 func (x *DocumentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[34]
+	mi := &file_plugin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2826,7 +2897,7 @@ func (x *DocumentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentResponse.ProtoReflect.Descriptor instead.
 func (*DocumentResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{34}
+	return file_plugin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DocumentResponse) GetDocument() []byte {
@@ -2854,7 +2925,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_plugin_proto_msgTypes[35]
+	mi := &file_plugin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2866,7 +2937,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[35]
+	mi := &file_plugin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2879,7 +2950,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{35}
+	return file_plugin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SaveRequest) GetAccount() string {
@@ -2915,7 +2986,7 @@ type SaveResponse struct {
 
 func (x *SaveResponse) Reset() {
 	*x = SaveResponse{}
-	mi := &file_plugin_proto_msgTypes[36]
+	mi := &file_plugin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2927,7 +2998,7 @@ func (x *SaveResponse) String() string {
 func (*SaveResponse) ProtoMessage() {}
 
 func (x *SaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[36]
+	mi := &file_plugin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2940,7 +3011,7 @@ func (x *SaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveResponse.ProtoReflect.Descriptor instead.
 func (*SaveResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{36}
+	return file_plugin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SaveResponse) GetAccount() string {
@@ -2979,7 +3050,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_plugin_proto_msgTypes[37]
+	mi := &file_plugin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2991,7 +3062,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[37]
+	mi := &file_plugin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3004,7 +3075,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{37}
+	return file_plugin_proto_rawDescGZIP(), []int{38}
 }
 
 type ListResponse struct {
@@ -3017,7 +3088,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_plugin_proto_msgTypes[38]
+	mi := &file_plugin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3029,7 +3100,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[38]
+	mi := &file_plugin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3042,7 +3113,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{38}
+	return file_plugin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListResponse) GetKept() []*ListResponse_Kept {
@@ -3068,7 +3139,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_plugin_proto_msgTypes[39]
+	mi := &file_plugin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3151,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[39]
+	mi := &file_plugin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3164,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{39}
+	return file_plugin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeleteRequest) GetRequest() []byte {
@@ -3115,7 +3186,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_plugin_proto_msgTypes[40]
+	mi := &file_plugin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3127,7 +3198,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[40]
+	mi := &file_plugin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3140,7 +3211,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{40}
+	return file_plugin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteResponse) GetBy() string {
@@ -3196,7 +3267,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_plugin_proto_msgTypes[41]
+	mi := &file_plugin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3279,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[41]
+	mi := &file_plugin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3292,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{41}
+	return file_plugin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Account) GetName() string {
@@ -3347,7 +3418,7 @@ type StreamLimits struct {
 
 func (x *StreamLimits) Reset() {
 	*x = StreamLimits{}
-	mi := &file_plugin_proto_msgTypes[42]
+	mi := &file_plugin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3430,7 @@ func (x *StreamLimits) String() string {
 func (*StreamLimits) ProtoMessage() {}
 
 func (x *StreamLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[42]
+	mi := &file_plugin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3443,7 @@ func (x *StreamLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamLimits.ProtoReflect.Descriptor instead.
 func (*StreamLimits) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{42}
+	return file_plugin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StreamLimits) GetTier() string {
@@ -3448,7 +3519,7 @@ type Trace struct {
 
 func (x *Trace) Reset() {
 	*x = Trace{}
-	mi := &file_plugin_proto_msgTypes[43]
+	mi := &file_plugin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3460,7 +3531,7 @@ func (x *Trace) String() string {
 func (*Trace) ProtoMessage() {}
 
 func (x *Trace) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[43]
+	mi := &file_plugin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3473,7 +3544,7 @@ func (x *Trace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trace.ProtoReflect.Descriptor instead.
 func (*Trace) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{43}
+	return file_plugin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Trace) GetDestination() string {
@@ -3508,7 +3579,7 @@ type Export struct {
 
 func (x *Export) Reset() {
 	*x = Export{}
-	mi := &file_plugin_proto_msgTypes[44]
+	mi := &file_plugin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3591,7 @@ func (x *Export) String() string {
 func (*Export) ProtoMessage() {}
 
 func (x *Export) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[44]
+	mi := &file_plugin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3604,7 @@ func (x *Export) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Export.ProtoReflect.Descriptor instead.
 func (*Export) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{44}
+	return file_plugin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Export) GetService() bool {
@@ -3616,7 +3687,7 @@ type Latency struct {
 
 func (x *Latency) Reset() {
 	*x = Latency{}
-	mi := &file_plugin_proto_msgTypes[45]
+	mi := &file_plugin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3628,7 +3699,7 @@ func (x *Latency) String() string {
 func (*Latency) ProtoMessage() {}
 
 func (x *Latency) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[45]
+	mi := &file_plugin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3641,7 +3712,7 @@ func (x *Latency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Latency.ProtoReflect.Descriptor instead.
 func (*Latency) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{45}
+	return file_plugin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Latency) GetSubject() string {
@@ -3674,7 +3745,7 @@ type Import struct {
 
 func (x *Import) Reset() {
 	*x = Import{}
-	mi := &file_plugin_proto_msgTypes[46]
+	mi := &file_plugin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3686,7 +3757,7 @@ func (x *Import) String() string {
 func (*Import) ProtoMessage() {}
 
 func (x *Import) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[46]
+	mi := &file_plugin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3699,7 +3770,7 @@ func (x *Import) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Import.ProtoReflect.Descriptor instead.
 func (*Import) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{46}
+	return file_plugin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Import) GetService() bool {
@@ -3770,7 +3841,7 @@ type Activation struct {
 
 func (x *Activation) Reset() {
 	*x = Activation{}
-	mi := &file_plugin_proto_msgTypes[47]
+	mi := &file_plugin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3782,7 +3853,7 @@ func (x *Activation) String() string {
 func (*Activation) ProtoMessage() {}
 
 func (x *Activation) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[47]
+	mi := &file_plugin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3795,7 +3866,7 @@ func (x *Activation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activation.ProtoReflect.Descriptor instead.
 func (*Activation) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{47}
+	return file_plugin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Activation) GetSigner() string {
@@ -3836,7 +3907,7 @@ type Mapping struct {
 
 func (x *Mapping) Reset() {
 	*x = Mapping{}
-	mi := &file_plugin_proto_msgTypes[48]
+	mi := &file_plugin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3848,7 +3919,7 @@ func (x *Mapping) String() string {
 func (*Mapping) ProtoMessage() {}
 
 func (x *Mapping) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[48]
+	mi := &file_plugin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3861,7 +3932,7 @@ func (x *Mapping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mapping.ProtoReflect.Descriptor instead.
 func (*Mapping) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{48}
+	return file_plugin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Mapping) GetSource() string {
@@ -3889,7 +3960,7 @@ type Destination struct {
 
 func (x *Destination) Reset() {
 	*x = Destination{}
-	mi := &file_plugin_proto_msgTypes[49]
+	mi := &file_plugin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3901,7 +3972,7 @@ func (x *Destination) String() string {
 func (*Destination) ProtoMessage() {}
 
 func (x *Destination) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[49]
+	mi := &file_plugin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3914,7 +3985,7 @@ func (x *Destination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Destination.ProtoReflect.Descriptor instead.
 func (*Destination) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{49}
+	return file_plugin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Destination) GetSubject() string {
@@ -3950,7 +4021,7 @@ type Frame struct {
 
 func (x *Frame) Reset() {
 	*x = Frame{}
-	mi := &file_plugin_proto_msgTypes[50]
+	mi := &file_plugin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3962,7 +4033,7 @@ func (x *Frame) String() string {
 func (*Frame) ProtoMessage() {}
 
 func (x *Frame) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[50]
+	mi := &file_plugin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3975,7 +4046,7 @@ func (x *Frame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frame.ProtoReflect.Descriptor instead.
 func (*Frame) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{50}
+	return file_plugin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Frame) GetId() uint64 {
@@ -4021,7 +4092,7 @@ type AuthorizeRequest struct {
 
 func (x *AuthorizeRequest) Reset() {
 	*x = AuthorizeRequest{}
-	mi := &file_plugin_proto_msgTypes[51]
+	mi := &file_plugin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4033,7 +4104,7 @@ func (x *AuthorizeRequest) String() string {
 func (*AuthorizeRequest) ProtoMessage() {}
 
 func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[51]
+	mi := &file_plugin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4046,7 +4117,7 @@ func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeRequest.ProtoReflect.Descriptor instead.
 func (*AuthorizeRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{51}
+	return file_plugin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AuthorizeRequest) GetAction() string {
@@ -4139,7 +4210,7 @@ type Decision struct {
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_plugin_proto_msgTypes[52]
+	mi := &file_plugin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4151,7 +4222,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[52]
+	mi := &file_plugin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4164,7 +4235,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{52}
+	return file_plugin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Decision) GetOutcome() Verdict_Outcome {
@@ -4198,7 +4269,7 @@ type ListResponse_Kept struct {
 
 func (x *ListResponse_Kept) Reset() {
 	*x = ListResponse_Kept{}
-	mi := &file_plugin_proto_msgTypes[54]
+	mi := &file_plugin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4210,7 +4281,7 @@ func (x *ListResponse_Kept) String() string {
 func (*ListResponse_Kept) ProtoMessage() {}
 
 func (x *ListResponse_Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[54]
+	mi := &file_plugin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4223,7 +4294,7 @@ func (x *ListResponse_Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse_Kept.ProtoReflect.Descriptor instead.
 func (*ListResponse_Kept) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{38, 0}
+	return file_plugin_proto_rawDescGZIP(), []int{39, 0}
 }
 
 func (x *ListResponse_Kept) GetAccount() string {
@@ -4440,11 +4511,16 @@ const file_plugin_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x0f \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06driver\x18\x10 \x01(\tR\x06driver\"\xbb\x01\n" +
+	"\x06driver\x18\x10 \x01(\tR\x06driver\"\xed\x01\n" +
 	"\vPermissions\x125\n" +
 	"\apublish\x18\x01 \x01(\v2\x1b.trellis.plugin.v1.SubjectsR\apublish\x129\n" +
 	"\tsubscribe\x18\x02 \x01(\v2\x1b.trellis.plugin.v1.SubjectsR\tsubscribe\x12:\n" +
-	"\tresponses\x18\x03 \x01(\v2\x1c.trellis.plugin.v1.ResponsesR\tresponses\"\xd5\x01\n" +
+	"\tresponses\x18\x03 \x01(\v2\x1c.trellis.plugin.v1.ResponsesR\tresponses\x120\n" +
+	"\x06rights\x18\x04 \x03(\v2\x18.trellis.plugin.v1.RightR\x06rights\"G\n" +
+	"\x05Right\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06access\x18\x03 \x01(\tR\x06access\"\xd5\x01\n" +
 	"\bSubjects\x12\x14\n" +
 	"\x05allow\x18\x01 \x03(\tR\x05allow\x12\x12\n" +
 	"\x04deny\x18\x02 \x03(\tR\x04deny\x12\x18\n" +
@@ -4628,7 +4704,7 @@ func file_plugin_proto_rawDescGZIP() []byte {
 }
 
 var file_plugin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_plugin_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_plugin_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_plugin_proto_goTypes = []any{
 	(Failure_Kind)(0),             // 0: trellis.plugin.v1.Failure.Kind
 	(Verdict_Outcome)(0),          // 1: trellis.plugin.v1.Verdict.Outcome
@@ -4663,35 +4739,36 @@ var file_plugin_proto_goTypes = []any{
 	(*Verdict)(nil),               // 30: trellis.plugin.v1.Verdict
 	(*Identity)(nil),              // 31: trellis.plugin.v1.Identity
 	(*Permissions)(nil),           // 32: trellis.plugin.v1.Permissions
-	(*Subjects)(nil),              // 33: trellis.plugin.v1.Subjects
-	(*Responses)(nil),             // 34: trellis.plugin.v1.Responses
-	(*ResolveRequest)(nil),        // 35: trellis.plugin.v1.ResolveRequest
-	(*ResolveResponse)(nil),       // 36: trellis.plugin.v1.ResolveResponse
-	(*DocumentRequest)(nil),       // 37: trellis.plugin.v1.DocumentRequest
-	(*DocumentResponse)(nil),      // 38: trellis.plugin.v1.DocumentResponse
-	(*SaveRequest)(nil),           // 39: trellis.plugin.v1.SaveRequest
-	(*SaveResponse)(nil),          // 40: trellis.plugin.v1.SaveResponse
-	(*ListRequest)(nil),           // 41: trellis.plugin.v1.ListRequest
-	(*ListResponse)(nil),          // 42: trellis.plugin.v1.ListResponse
-	(*DeleteRequest)(nil),         // 43: trellis.plugin.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 44: trellis.plugin.v1.DeleteResponse
-	(*Account)(nil),               // 45: trellis.plugin.v1.Account
-	(*StreamLimits)(nil),          // 46: trellis.plugin.v1.StreamLimits
-	(*Trace)(nil),                 // 47: trellis.plugin.v1.Trace
-	(*Export)(nil),                // 48: trellis.plugin.v1.Export
-	(*Latency)(nil),               // 49: trellis.plugin.v1.Latency
-	(*Import)(nil),                // 50: trellis.plugin.v1.Import
-	(*Activation)(nil),            // 51: trellis.plugin.v1.Activation
-	(*Mapping)(nil),               // 52: trellis.plugin.v1.Mapping
-	(*Destination)(nil),           // 53: trellis.plugin.v1.Destination
-	(*Frame)(nil),                 // 54: trellis.plugin.v1.Frame
-	(*AuthorizeRequest)(nil),      // 55: trellis.plugin.v1.AuthorizeRequest
-	(*Decision)(nil),              // 56: trellis.plugin.v1.Decision
-	nil,                           // 57: trellis.plugin.v1.Ask.HeaderEntry
-	(*ListResponse_Kept)(nil),     // 58: trellis.plugin.v1.ListResponse.Kept
-	nil,                           // 59: trellis.plugin.v1.Export.RevokedEntry
-	(*timestamppb.Timestamp)(nil), // 60: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 61: google.protobuf.Duration
+	(*Right)(nil),                 // 33: trellis.plugin.v1.Right
+	(*Subjects)(nil),              // 34: trellis.plugin.v1.Subjects
+	(*Responses)(nil),             // 35: trellis.plugin.v1.Responses
+	(*ResolveRequest)(nil),        // 36: trellis.plugin.v1.ResolveRequest
+	(*ResolveResponse)(nil),       // 37: trellis.plugin.v1.ResolveResponse
+	(*DocumentRequest)(nil),       // 38: trellis.plugin.v1.DocumentRequest
+	(*DocumentResponse)(nil),      // 39: trellis.plugin.v1.DocumentResponse
+	(*SaveRequest)(nil),           // 40: trellis.plugin.v1.SaveRequest
+	(*SaveResponse)(nil),          // 41: trellis.plugin.v1.SaveResponse
+	(*ListRequest)(nil),           // 42: trellis.plugin.v1.ListRequest
+	(*ListResponse)(nil),          // 43: trellis.plugin.v1.ListResponse
+	(*DeleteRequest)(nil),         // 44: trellis.plugin.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 45: trellis.plugin.v1.DeleteResponse
+	(*Account)(nil),               // 46: trellis.plugin.v1.Account
+	(*StreamLimits)(nil),          // 47: trellis.plugin.v1.StreamLimits
+	(*Trace)(nil),                 // 48: trellis.plugin.v1.Trace
+	(*Export)(nil),                // 49: trellis.plugin.v1.Export
+	(*Latency)(nil),               // 50: trellis.plugin.v1.Latency
+	(*Import)(nil),                // 51: trellis.plugin.v1.Import
+	(*Activation)(nil),            // 52: trellis.plugin.v1.Activation
+	(*Mapping)(nil),               // 53: trellis.plugin.v1.Mapping
+	(*Destination)(nil),           // 54: trellis.plugin.v1.Destination
+	(*Frame)(nil),                 // 55: trellis.plugin.v1.Frame
+	(*AuthorizeRequest)(nil),      // 56: trellis.plugin.v1.AuthorizeRequest
+	(*Decision)(nil),              // 57: trellis.plugin.v1.Decision
+	nil,                           // 58: trellis.plugin.v1.Ask.HeaderEntry
+	(*ListResponse_Kept)(nil),     // 59: trellis.plugin.v1.ListResponse.Kept
+	nil,                           // 60: trellis.plugin.v1.Export.RevokedEntry
+	(*timestamppb.Timestamp)(nil), // 61: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 62: google.protobuf.Duration
 }
 var file_plugin_proto_depIdxs = []int32{
 	8,  // 0: trellis.plugin.v1.FromBroker.open:type_name -> trellis.plugin.v1.OpenRequest
@@ -4700,10 +4777,10 @@ var file_plugin_proto_depIdxs = []int32{
 	9,  // 3: trellis.plugin.v1.ToBroker.opened:type_name -> trellis.plugin.v1.Opened
 	12, // 4: trellis.plugin.v1.ToBroker.closed:type_name -> trellis.plugin.v1.Closed
 	14, // 5: trellis.plugin.v1.ToBroker.request:type_name -> trellis.plugin.v1.Request
-	60, // 6: trellis.plugin.v1.OpenRequest.now:type_name -> google.protobuf.Timestamp
+	61, // 6: trellis.plugin.v1.OpenRequest.now:type_name -> google.protobuf.Timestamp
 	13, // 7: trellis.plugin.v1.Opened.failure:type_name -> trellis.plugin.v1.Failure
 	10, // 8: trellis.plugin.v1.Opened.complaints:type_name -> trellis.plugin.v1.Complaint
-	61, // 9: trellis.plugin.v1.CloseRequest.timeout:type_name -> google.protobuf.Duration
+	62, // 9: trellis.plugin.v1.CloseRequest.timeout:type_name -> google.protobuf.Duration
 	13, // 10: trellis.plugin.v1.Closed.failure:type_name -> trellis.plugin.v1.Failure
 	0,  // 11: trellis.plugin.v1.Failure.kind:type_name -> trellis.plugin.v1.Failure.Kind
 	15, // 12: trellis.plugin.v1.Request.announce:type_name -> trellis.plugin.v1.Announce
@@ -4715,84 +4792,85 @@ var file_plugin_proto_depIdxs = []int32{
 	21, // 18: trellis.plugin.v1.Request.lookup:type_name -> trellis.plugin.v1.Lookup
 	23, // 19: trellis.plugin.v1.Request.increment:type_name -> trellis.plugin.v1.Increment
 	22, // 20: trellis.plugin.v1.Request.verify_password:type_name -> trellis.plugin.v1.VerifyPassword
-	57, // 21: trellis.plugin.v1.Ask.header:type_name -> trellis.plugin.v1.Ask.HeaderEntry
-	61, // 22: trellis.plugin.v1.Ask.timeout:type_name -> google.protobuf.Duration
-	61, // 23: trellis.plugin.v1.Increment.ttl:type_name -> google.protobuf.Duration
+	58, // 21: trellis.plugin.v1.Ask.header:type_name -> trellis.plugin.v1.Ask.HeaderEntry
+	62, // 22: trellis.plugin.v1.Ask.timeout:type_name -> google.protobuf.Duration
+	62, // 23: trellis.plugin.v1.Increment.ttl:type_name -> google.protobuf.Duration
 	13, // 24: trellis.plugin.v1.Answer.failure:type_name -> trellis.plugin.v1.Failure
 	25, // 25: trellis.plugin.v1.Answer.server:type_name -> trellis.plugin.v1.Server
-	60, // 26: trellis.plugin.v1.TickRequest.now:type_name -> google.protobuf.Timestamp
+	61, // 26: trellis.plugin.v1.TickRequest.now:type_name -> google.protobuf.Timestamp
 	13, // 27: trellis.plugin.v1.TickResponse.failure:type_name -> trellis.plugin.v1.Failure
 	29, // 28: trellis.plugin.v1.Attempt.tls:type_name -> trellis.plugin.v1.TLS
 	31, // 29: trellis.plugin.v1.Attempt.before:type_name -> trellis.plugin.v1.Identity
 	30, // 30: trellis.plugin.v1.Attempt.judged:type_name -> trellis.plugin.v1.Verdict
-	60, // 31: trellis.plugin.v1.Attempt.now:type_name -> google.protobuf.Timestamp
+	61, // 31: trellis.plugin.v1.Attempt.now:type_name -> google.protobuf.Timestamp
 	1,  // 32: trellis.plugin.v1.Verdict.outcome:type_name -> trellis.plugin.v1.Verdict.Outcome
 	31, // 33: trellis.plugin.v1.Verdict.identity:type_name -> trellis.plugin.v1.Identity
 	2,  // 34: trellis.plugin.v1.Verdict.reason:type_name -> trellis.plugin.v1.Verdict.Reason
 	13, // 35: trellis.plugin.v1.Verdict.failure:type_name -> trellis.plugin.v1.Failure
 	32, // 36: trellis.plugin.v1.Identity.permissions:type_name -> trellis.plugin.v1.Permissions
-	60, // 37: trellis.plugin.v1.Identity.expires:type_name -> google.protobuf.Timestamp
-	33, // 38: trellis.plugin.v1.Permissions.publish:type_name -> trellis.plugin.v1.Subjects
-	33, // 39: trellis.plugin.v1.Permissions.subscribe:type_name -> trellis.plugin.v1.Subjects
-	34, // 40: trellis.plugin.v1.Permissions.responses:type_name -> trellis.plugin.v1.Responses
-	61, // 41: trellis.plugin.v1.Responses.expires:type_name -> google.protobuf.Duration
-	45, // 42: trellis.plugin.v1.ResolveResponse.account:type_name -> trellis.plugin.v1.Account
-	13, // 43: trellis.plugin.v1.ResolveResponse.failure:type_name -> trellis.plugin.v1.Failure
-	13, // 44: trellis.plugin.v1.DocumentResponse.failure:type_name -> trellis.plugin.v1.Failure
-	13, // 45: trellis.plugin.v1.SaveResponse.failure:type_name -> trellis.plugin.v1.Failure
-	58, // 46: trellis.plugin.v1.ListResponse.kept:type_name -> trellis.plugin.v1.ListResponse.Kept
-	13, // 47: trellis.plugin.v1.ListResponse.failure:type_name -> trellis.plugin.v1.Failure
-	13, // 48: trellis.plugin.v1.DeleteResponse.failure:type_name -> trellis.plugin.v1.Failure
-	60, // 49: trellis.plugin.v1.Account.expires:type_name -> google.protobuf.Timestamp
-	32, // 50: trellis.plugin.v1.Account.default_permissions:type_name -> trellis.plugin.v1.Permissions
-	48, // 51: trellis.plugin.v1.Account.exports:type_name -> trellis.plugin.v1.Export
-	50, // 52: trellis.plugin.v1.Account.imports:type_name -> trellis.plugin.v1.Import
-	52, // 53: trellis.plugin.v1.Account.mappings:type_name -> trellis.plugin.v1.Mapping
-	47, // 54: trellis.plugin.v1.Account.trace:type_name -> trellis.plugin.v1.Trace
-	46, // 55: trellis.plugin.v1.Account.streams:type_name -> trellis.plugin.v1.StreamLimits
-	59, // 56: trellis.plugin.v1.Export.revoked:type_name -> trellis.plugin.v1.Export.RevokedEntry
-	3,  // 57: trellis.plugin.v1.Export.response:type_name -> trellis.plugin.v1.Export.Response
-	61, // 58: trellis.plugin.v1.Export.threshold:type_name -> google.protobuf.Duration
-	49, // 59: trellis.plugin.v1.Export.latency:type_name -> trellis.plugin.v1.Latency
-	51, // 60: trellis.plugin.v1.Import.activation:type_name -> trellis.plugin.v1.Activation
-	60, // 61: trellis.plugin.v1.Activation.issued:type_name -> google.protobuf.Timestamp
-	60, // 62: trellis.plugin.v1.Activation.expires:type_name -> google.protobuf.Timestamp
-	53, // 63: trellis.plugin.v1.Mapping.destinations:type_name -> trellis.plugin.v1.Destination
-	60, // 64: trellis.plugin.v1.AuthorizeRequest.now:type_name -> google.protobuf.Timestamp
-	1,  // 65: trellis.plugin.v1.Decision.outcome:type_name -> trellis.plugin.v1.Verdict.Outcome
-	13, // 66: trellis.plugin.v1.Decision.failure:type_name -> trellis.plugin.v1.Failure
-	60, // 67: trellis.plugin.v1.Export.RevokedEntry.value:type_name -> google.protobuf.Timestamp
-	4,  // 68: trellis.plugin.v1.Plugin.Describe:input_type -> trellis.plugin.v1.DescribeRequest
-	6,  // 69: trellis.plugin.v1.Plugin.Open:input_type -> trellis.plugin.v1.FromBroker
-	28, // 70: trellis.plugin.v1.Authenticator.Authenticate:input_type -> trellis.plugin.v1.Attempt
-	35, // 71: trellis.plugin.v1.Authenticator.Resolve:input_type -> trellis.plugin.v1.ResolveRequest
-	37, // 72: trellis.plugin.v1.Authenticator.Document:input_type -> trellis.plugin.v1.DocumentRequest
-	39, // 73: trellis.plugin.v1.Authenticator.Save:input_type -> trellis.plugin.v1.SaveRequest
-	41, // 74: trellis.plugin.v1.Authenticator.List:input_type -> trellis.plugin.v1.ListRequest
-	43, // 75: trellis.plugin.v1.Authenticator.Delete:input_type -> trellis.plugin.v1.DeleteRequest
-	26, // 76: trellis.plugin.v1.Authenticator.Tick:input_type -> trellis.plugin.v1.TickRequest
-	54, // 77: trellis.plugin.v1.Transformer.Transform:input_type -> trellis.plugin.v1.Frame
-	54, // 78: trellis.plugin.v1.Store.Submit:input_type -> trellis.plugin.v1.Frame
-	54, // 79: trellis.plugin.v1.Store.Ask:input_type -> trellis.plugin.v1.Frame
-	55, // 80: trellis.plugin.v1.Authorizer.Authorize:input_type -> trellis.plugin.v1.AuthorizeRequest
-	5,  // 81: trellis.plugin.v1.Plugin.Describe:output_type -> trellis.plugin.v1.DescribeResponse
-	7,  // 82: trellis.plugin.v1.Plugin.Open:output_type -> trellis.plugin.v1.ToBroker
-	30, // 83: trellis.plugin.v1.Authenticator.Authenticate:output_type -> trellis.plugin.v1.Verdict
-	36, // 84: trellis.plugin.v1.Authenticator.Resolve:output_type -> trellis.plugin.v1.ResolveResponse
-	38, // 85: trellis.plugin.v1.Authenticator.Document:output_type -> trellis.plugin.v1.DocumentResponse
-	40, // 86: trellis.plugin.v1.Authenticator.Save:output_type -> trellis.plugin.v1.SaveResponse
-	42, // 87: trellis.plugin.v1.Authenticator.List:output_type -> trellis.plugin.v1.ListResponse
-	44, // 88: trellis.plugin.v1.Authenticator.Delete:output_type -> trellis.plugin.v1.DeleteResponse
-	27, // 89: trellis.plugin.v1.Authenticator.Tick:output_type -> trellis.plugin.v1.TickResponse
-	54, // 90: trellis.plugin.v1.Transformer.Transform:output_type -> trellis.plugin.v1.Frame
-	54, // 91: trellis.plugin.v1.Store.Submit:output_type -> trellis.plugin.v1.Frame
-	54, // 92: trellis.plugin.v1.Store.Ask:output_type -> trellis.plugin.v1.Frame
-	56, // 93: trellis.plugin.v1.Authorizer.Authorize:output_type -> trellis.plugin.v1.Decision
-	81, // [81:94] is the sub-list for method output_type
-	68, // [68:81] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	61, // 37: trellis.plugin.v1.Identity.expires:type_name -> google.protobuf.Timestamp
+	34, // 38: trellis.plugin.v1.Permissions.publish:type_name -> trellis.plugin.v1.Subjects
+	34, // 39: trellis.plugin.v1.Permissions.subscribe:type_name -> trellis.plugin.v1.Subjects
+	35, // 40: trellis.plugin.v1.Permissions.responses:type_name -> trellis.plugin.v1.Responses
+	33, // 41: trellis.plugin.v1.Permissions.rights:type_name -> trellis.plugin.v1.Right
+	62, // 42: trellis.plugin.v1.Responses.expires:type_name -> google.protobuf.Duration
+	46, // 43: trellis.plugin.v1.ResolveResponse.account:type_name -> trellis.plugin.v1.Account
+	13, // 44: trellis.plugin.v1.ResolveResponse.failure:type_name -> trellis.plugin.v1.Failure
+	13, // 45: trellis.plugin.v1.DocumentResponse.failure:type_name -> trellis.plugin.v1.Failure
+	13, // 46: trellis.plugin.v1.SaveResponse.failure:type_name -> trellis.plugin.v1.Failure
+	59, // 47: trellis.plugin.v1.ListResponse.kept:type_name -> trellis.plugin.v1.ListResponse.Kept
+	13, // 48: trellis.plugin.v1.ListResponse.failure:type_name -> trellis.plugin.v1.Failure
+	13, // 49: trellis.plugin.v1.DeleteResponse.failure:type_name -> trellis.plugin.v1.Failure
+	61, // 50: trellis.plugin.v1.Account.expires:type_name -> google.protobuf.Timestamp
+	32, // 51: trellis.plugin.v1.Account.default_permissions:type_name -> trellis.plugin.v1.Permissions
+	49, // 52: trellis.plugin.v1.Account.exports:type_name -> trellis.plugin.v1.Export
+	51, // 53: trellis.plugin.v1.Account.imports:type_name -> trellis.plugin.v1.Import
+	53, // 54: trellis.plugin.v1.Account.mappings:type_name -> trellis.plugin.v1.Mapping
+	48, // 55: trellis.plugin.v1.Account.trace:type_name -> trellis.plugin.v1.Trace
+	47, // 56: trellis.plugin.v1.Account.streams:type_name -> trellis.plugin.v1.StreamLimits
+	60, // 57: trellis.plugin.v1.Export.revoked:type_name -> trellis.plugin.v1.Export.RevokedEntry
+	3,  // 58: trellis.plugin.v1.Export.response:type_name -> trellis.plugin.v1.Export.Response
+	62, // 59: trellis.plugin.v1.Export.threshold:type_name -> google.protobuf.Duration
+	50, // 60: trellis.plugin.v1.Export.latency:type_name -> trellis.plugin.v1.Latency
+	52, // 61: trellis.plugin.v1.Import.activation:type_name -> trellis.plugin.v1.Activation
+	61, // 62: trellis.plugin.v1.Activation.issued:type_name -> google.protobuf.Timestamp
+	61, // 63: trellis.plugin.v1.Activation.expires:type_name -> google.protobuf.Timestamp
+	54, // 64: trellis.plugin.v1.Mapping.destinations:type_name -> trellis.plugin.v1.Destination
+	61, // 65: trellis.plugin.v1.AuthorizeRequest.now:type_name -> google.protobuf.Timestamp
+	1,  // 66: trellis.plugin.v1.Decision.outcome:type_name -> trellis.plugin.v1.Verdict.Outcome
+	13, // 67: trellis.plugin.v1.Decision.failure:type_name -> trellis.plugin.v1.Failure
+	61, // 68: trellis.plugin.v1.Export.RevokedEntry.value:type_name -> google.protobuf.Timestamp
+	4,  // 69: trellis.plugin.v1.Plugin.Describe:input_type -> trellis.plugin.v1.DescribeRequest
+	6,  // 70: trellis.plugin.v1.Plugin.Open:input_type -> trellis.plugin.v1.FromBroker
+	28, // 71: trellis.plugin.v1.Authenticator.Authenticate:input_type -> trellis.plugin.v1.Attempt
+	36, // 72: trellis.plugin.v1.Authenticator.Resolve:input_type -> trellis.plugin.v1.ResolveRequest
+	38, // 73: trellis.plugin.v1.Authenticator.Document:input_type -> trellis.plugin.v1.DocumentRequest
+	40, // 74: trellis.plugin.v1.Authenticator.Save:input_type -> trellis.plugin.v1.SaveRequest
+	42, // 75: trellis.plugin.v1.Authenticator.List:input_type -> trellis.plugin.v1.ListRequest
+	44, // 76: trellis.plugin.v1.Authenticator.Delete:input_type -> trellis.plugin.v1.DeleteRequest
+	26, // 77: trellis.plugin.v1.Authenticator.Tick:input_type -> trellis.plugin.v1.TickRequest
+	55, // 78: trellis.plugin.v1.Transformer.Transform:input_type -> trellis.plugin.v1.Frame
+	55, // 79: trellis.plugin.v1.Store.Submit:input_type -> trellis.plugin.v1.Frame
+	55, // 80: trellis.plugin.v1.Store.Ask:input_type -> trellis.plugin.v1.Frame
+	56, // 81: trellis.plugin.v1.Authorizer.Authorize:input_type -> trellis.plugin.v1.AuthorizeRequest
+	5,  // 82: trellis.plugin.v1.Plugin.Describe:output_type -> trellis.plugin.v1.DescribeResponse
+	7,  // 83: trellis.plugin.v1.Plugin.Open:output_type -> trellis.plugin.v1.ToBroker
+	30, // 84: trellis.plugin.v1.Authenticator.Authenticate:output_type -> trellis.plugin.v1.Verdict
+	37, // 85: trellis.plugin.v1.Authenticator.Resolve:output_type -> trellis.plugin.v1.ResolveResponse
+	39, // 86: trellis.plugin.v1.Authenticator.Document:output_type -> trellis.plugin.v1.DocumentResponse
+	41, // 87: trellis.plugin.v1.Authenticator.Save:output_type -> trellis.plugin.v1.SaveResponse
+	43, // 88: trellis.plugin.v1.Authenticator.List:output_type -> trellis.plugin.v1.ListResponse
+	45, // 89: trellis.plugin.v1.Authenticator.Delete:output_type -> trellis.plugin.v1.DeleteResponse
+	27, // 90: trellis.plugin.v1.Authenticator.Tick:output_type -> trellis.plugin.v1.TickResponse
+	55, // 91: trellis.plugin.v1.Transformer.Transform:output_type -> trellis.plugin.v1.Frame
+	55, // 92: trellis.plugin.v1.Store.Submit:output_type -> trellis.plugin.v1.Frame
+	55, // 93: trellis.plugin.v1.Store.Ask:output_type -> trellis.plugin.v1.Frame
+	57, // 94: trellis.plugin.v1.Authorizer.Authorize:output_type -> trellis.plugin.v1.Decision
+	82, // [82:95] is the sub-list for method output_type
+	69, // [69:82] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_plugin_proto_init() }
@@ -4827,7 +4905,7 @@ func file_plugin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_plugin_proto_rawDesc), len(file_plugin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   56,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -1,7 +1,7 @@
 """The authentication contract."""
 
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import ClassVar, Literal
@@ -93,6 +93,15 @@ class Accept:
     """Labels for monitoring and for transforms."""
     responses: Responses | None = None
     """Permits replies to received requests. Other subjects then need an allow list in `publish`."""
+    streams: Mapping[str, Literal["read", "consume"]] | None = None
+    """Rights to streams by name. "STREAM/CONSUMER" names one durable consumer, and "*" all streams.
+
+    With `streams`, `kv` or `objects`, a side without an allow list allows nothing more.
+    """
+    kv: Mapping[str, Literal["read", "write"]] | None = None
+    """Rights to key-value buckets by name."""
+    objects: Mapping[str, Literal["read", "write"]] | None = None
+    """Rights to object stores by name."""
     max_payload: int | None = None
     """The most bytes of a message's headers and payload. `None` and -1 set no limit."""
     max_subscriptions: int | None = None

@@ -1,6 +1,7 @@
 """Converts attempts and verdicts between the authentication contract and protocol buffers."""
 
 import re
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 
 import trellis_plugin.plugin_pb2 as pb
@@ -123,9 +124,20 @@ def encode_identity(accept: Accept) -> pb.Identity:
         identity.permissions.subscribe.CopyFrom(encode_subjects(accept.subscribe))
     if accept.responses is not None:
         identity.permissions.responses.CopyFrom(encode_responses(accept.responses))
+    for kind, rights in (("streams", accept.streams), ("kv", accept.kv), ("objects", accept.objects)):
+        if rights is not None:
+            add_rights(identity.permissions, kind, rights)
     if accept.expires is not None:
         identity.expires.FromDatetime(max(accept.expires.astimezone(UTC), EARLIEST_EXPIRY))
     return identity
+
+
+def add_rights(permissions: pb.Permissions, kind: str, rights: Mapping[str, str]) -> None:
+    if not isinstance(rights, Mapping):
+        raise TypeError(f'{kind} must be a mapping such as {{"NAME": "read"}}, or None')
+    permissions.rights.extend(pb.Right(kind=kind, name=name, access=access) for name, access in rights.items())
+    for side in (permissions.publish, permissions.subscribe):  # also for a broker that skips the rights
+        side.nothing = not side.allow
 
 
 def encode_limit(name: str, limit: int | None) -> int:

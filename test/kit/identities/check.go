@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -82,6 +83,9 @@ func effective(p auth.Permissions) auth.Permissions {
 			subjects.Deny = nil
 		}
 	}
+	p.Rights = slices.SortedFunc(slices.Values(p.Rights), func(a, b auth.Right) int {
+		return strings.Compare(a.String(), b.String())
+	})
 	if p.Responses == nil {
 		return p
 	}

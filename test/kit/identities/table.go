@@ -22,6 +22,7 @@ type Row struct {
 // setByBroker lists the fields that no authenticator sets.
 var setByBroker = []string{
 	"Generation", "Driver", "Lookups", "Permissions.Publish.TopicWildcards", "Permissions.Subscribe.TopicWildcards",
+	"KeepsDefaults", "Permissions.Holder.ID", "Permissions.Holder.Domain",
 }
 
 // onlyPlugins lists the fields that backends and scripts do not return. Their drivers derive Key, Proof and Renamed,
@@ -76,6 +77,24 @@ var Rows = []Row{
 		Publish: auth.Subjects{Allow: []string{}},
 	})},
 
+	{"rights", `{"streams": {"A": "read", "B/c": "consume"}, "kv": {"*": "read", "d": "write"}, ` +
+		`"objects": {"e": "read", "f": "write"}, "publish": ["g"], "subscribe": {"deny": "h"}}`,
+		permitting(auth.Permissions{
+			Publish:   auth.Subjects{Allow: []string{"g"}},
+			Subscribe: auth.Subjects{Allow: []string{}, Deny: []string{"h"}},
+			Rights: []auth.Right{
+				{Kind: auth.Streams, Name: "A", Access: auth.Read},
+				{Kind: auth.Streams, Name: "B/c", Access: auth.Consume},
+				{Kind: auth.KV, Name: "*", Access: auth.Read},
+				{Kind: auth.KV, Name: "d", Access: auth.Write},
+				{Kind: auth.Objects, Name: "e", Access: auth.Read},
+				{Kind: auth.Objects, Name: "f", Access: auth.Write},
+			},
+		})},
+	{"no right", `{"kv": {}}`, permitting(auth.Permissions{
+		Publish: auth.Subjects{Allow: []string{}}, Subscribe: auth.Subjects{Allow: []string{}},
+	})},
+
 	{"default responses", `{"allow_responses": true}`, replying(1, 2*time.Minute)},
 	{"responses", `{"allow_responses": {"max": 5, "expires": "90s"}}`, replying(5, 90*time.Second)},
 	{"unlimited responses", `{"allow_responses": {"max": -1, "expires": "-1s"}}`, replying(-1, -1)},
@@ -98,6 +117,7 @@ var Rows = []Row{
 var malformed = map[string][]string{
 	"display_name":      {`"two\nlines"`},
 	"tags":              {`null`, `""`, `"staff"`, `{}`, `[1]`, `[null]`, `[""]`, `["a\n"]`},
+	"streams":           {`null`, `""`, `"S"`, `["S"]`, `{"S": 1}`, `{"S": ["read"]}`, `{"S": null}`, `{"": "read"}`},
 	"max_payload":       {`null`, `""`, `"1MB"`, `1.5`, `-2`, `2147483648`},
 	"max_subscriptions": {`null`, `[]`, `-2`},
 }

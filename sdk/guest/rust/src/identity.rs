@@ -22,7 +22,7 @@ pub struct Identity {
 
 /// The authenticated user of a connection. Start with [`FullIdentity::new`], and assign to its fields.
 ///
-/// Without `publish`, `subscribe` and `responses`, the user gets the account's default permissions.
+/// Without `publish`, `subscribe`, `responses` and `rights`, the user gets the account's default permissions.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct FullIdentity {
@@ -48,6 +48,8 @@ pub struct FullIdentity {
     pub subscribe_topics: Option<Subjects>,
     /// Permits replies to received requests. Other subjects then need an allow list in `publish`.
     pub responses: Option<Responses>,
+    /// Rights to streams and buckets. Unless it is `None`, a side without an allow list allows nothing more.
+    pub rights: Option<Vec<Right>>,
     /// The most bytes of a message's headers and payload; `None` sets no limit.
     pub max_payload: Option<u32>,
     /// The most subscriptions of a connection; `None` sets no limit.
@@ -75,6 +77,40 @@ pub struct Subjects {
     pub allow: Option<Vec<String>>,
     /// The exceptions.
     pub deny: Vec<String>,
+}
+
+/// The right to a stream or a bucket with this name, or to all of its kind for `"*"`.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Right {
+    /// Gets, and consumers of the user's own that are not durable.
+    ReadStream(String),
+    /// That, and all work with the stream's consumers. `"STREAM/CONSUMER"` allows only the use of one durable consumer.
+    ConsumeStream(String),
+    /// Gets, lists, histories and watchers of a key-value bucket.
+    ReadKv(String),
+    /// That, and puts, deletions and purges.
+    WriteKv(String),
+    /// Gets, lists and watchers of an object store.
+    ReadObjects(String),
+    /// That, and puts and deletions.
+    WriteObjects(String),
+}
+
+impl Right {
+    fn write(&self, w: &mut Writer) {
+        let (kind, name, access) = match self {
+            Right::ReadStream(name) => ("streams", name, "read"),
+            Right::ConsumeStream(name) => ("streams", name, "consume"),
+            Right::ReadKv(name) => ("kv", name, "read"),
+            Right::WriteKv(name) => ("kv", name, "write"),
+            Right::ReadObjects(name) => ("objects", name, "read"),
+            Right::WriteObjects(name) => ("objects", name, "write"),
+        };
+        w.bytes(1, kind.as_bytes());
+        w.bytes(2, name.as_bytes());
+        w.bytes(3, access.as_bytes());
+    }
 }
 
 /// The permission to reply to requests. The default is one reply within 2 minutes, and a zero stands for the default.
@@ -137,11 +173,21 @@ impl FullIdentity {
     }
 
     fn publishing(&self) -> Direction<'_> {
-        Direction { subjects: &self.publish, authorize: &self.authorize_publish, topics: &self.publish_topics }
+        Direction {
+            subjects: &self.publish,
+            authorize: &self.authorize_publish,
+            topics: &self.publish_topics,
+            has_rights: self.rights.is_some(),
+        }
     }
 
     fn subscribing(&self) -> Direction<'_> {
-        Direction { subjects: &self.subscribe, authorize: &self.authorize_subscribe, topics: &self.subscribe_topics }
+        Direction {
+            subjects: &self.subscribe,
+            authorize: &self.authorize_subscribe,
+            topics: &self.subscribe_topics,
+            has_rights: self.rights.is_some(),
+        }
     }
 
     fn write_permissions(&self, w: &mut Writer) {
@@ -153,6 +199,9 @@ impl FullIdentity {
         if let Some(responses) = &self.responses {
             w.nested(3, |w| responses.write(w));
         }
+        for right in self.rights.iter().flatten() {
+            w.nested(4, |w| right.write(w));
+        }
     }
 }
 
@@ -161,11 +210,13 @@ struct Direction<'a> {
     subjects: &'a Option<Subjects>,
     authorize: &'a Option<Vec<String>>,
     topics: &'a Option<Subjects>,
+    /// The side then allows only what it lists, also on a broker that skips the rights.
+    has_rights: bool,
 }
 
 impl Direction<'_> {
     fn is_set(&self) -> bool {
-        self.subjects.is_some() || self.authorize.is_some() || self.topics.is_some()
+        self.subjects.is_some() || self.authorize.is_some() || self.topics.is_some() || self.has_rights
     }
 
     fn write(&self, w: &mut Writer) {
@@ -173,7 +224,8 @@ impl Direction<'_> {
         let subjects = self.subjects.as_ref().unwrap_or(&unset);
         let topics = self.topics.as_ref().unwrap_or(&unset);
         let allow = subjects.allow.as_deref().unwrap_or_default();
-        let restricts = subjects.allow.is_some() || self.authorize.is_some() || topics.allow.is_some();
+        let restricts =
+            subjects.allow.is_some() || self.authorize.is_some() || topics.allow.is_some() || self.has_rights;
         write_texts(1, allow, w);
         write_texts(2, &subjects.deny, w);
         if !topics.deny.is_empty() {

@@ -61,7 +61,7 @@ pub use abort::abort;
 pub use answer::{Answer, Replacement};
 pub use authenticate::{Attempt, Authenticate, Decision, Reason, Request, Verdict};
 pub use fields::Fields;
-pub use identity::{FullIdentity, Identity, Responses, Subjects};
+pub use identity::{FullIdentity, Identity, Responses, Right, Subjects};
 pub use json::Json;
 pub use publication::Publication;
 pub use publisher::Publisher;

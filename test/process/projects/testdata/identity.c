@@ -57,6 +57,14 @@ void trellis_authenticate(trellis_bytes attempt, int64_t now) {
     } else if (trellis_is(row, "no topic")) {
         id.publish_topics.allow = TRELLIS_EMPTY_LIST;
         id.subscribe_topics.deny = TRELLIS_EMPTY_LIST;
+    } else if (trellis_is(row, "rights")) {
+        id.streams = (trellis_stream_rights){.read = TRELLIS_LIST(TEXT("A")), .consume = TRELLIS_LIST(TEXT("B/c"))};
+        id.kv = (trellis_bucket_rights){.read = TRELLIS_LIST(TEXT("*")), .write = TRELLIS_LIST(TEXT("d"))};
+        id.objects = (trellis_bucket_rights){.read = TRELLIS_LIST(TEXT("e")), .write = TRELLIS_LIST(TEXT("f"))};
+        id.publish.allow = TRELLIS_LIST(TEXT("g"));
+        id.subscribe.deny = TRELLIS_LIST(TEXT("h"));
+    } else if (trellis_is(row, "no right")) {
+        id.kv.read = TRELLIS_EMPTY_LIST;
     } else if (trellis_is(row, "default responses")) {
         id.responses.allow = 1;
     } else if (trellis_is(row, "responses")) {

@@ -29,6 +29,15 @@ ROWS = {
         ANN, publish=Subjects(deny_topics=["a/+"]), subscribe=Subjects(deny=["b"], deny_topics=["c", "d/#"])
     ),
     "no topic": replace(ANN, publish=Subjects(allow_topics=[]), subscribe=Subjects(deny_topics=[])),
+    "rights": replace(
+        ANN,
+        streams={"A": "read", "B/c": "consume"},
+        kv={"*": "read", "d": "write"},
+        objects={"e": "read", "f": "write"},
+        publish=Subjects(allow=["g"]),
+        subscribe=Subjects(deny=["h"]),
+    ),
+    "no right": replace(ANN, kv={}),
     "default responses": replace(ANN, responses=Responses()),
     "responses": replace(ANN, responses=Responses(max=5, expires=timedelta(seconds=90))),
     "unlimited responses": replace(ANN, responses=Responses(max=None, expires=None)),

@@ -1,7 +1,7 @@
 //! Accepts with the row of test/kit/identities that the client's name selects.
 
 use std::time::Duration;
-use trellis_guest::{authenticate, Attempt, Authenticate, FullIdentity, Identity, Responses, Subjects, Verdict};
+use trellis_guest::{authenticate, Attempt, Authenticate, FullIdentity, Identity, Responses, Right, Subjects, Verdict};
 
 struct Probe;
 
@@ -56,6 +56,19 @@ fn identity(attempt: Attempt) -> Option<FullIdentity> {
             id.publish_topics = Some(Subjects { allow: Some(vec![]), deny: vec![] });
             id.subscribe_topics = Some(Subjects::default());
         }
+        "rights" => {
+            id.rights = Some(vec![
+                Right::ReadStream("A".into()),
+                Right::ConsumeStream("B/c".into()),
+                Right::ReadKv("*".into()),
+                Right::WriteKv("d".into()),
+                Right::ReadObjects("e".into()),
+                Right::WriteObjects("f".into()),
+            ]);
+            id.publish = Some(Subjects { allow: Some(list(&["g"])), deny: vec![] });
+            id.subscribe = Some(Subjects { allow: None, deny: list(&["h"]) });
+        }
+        "no right" => id.rights = Some(vec![]),
         "default responses" => id.responses = Some(Responses::default()),
         "responses" => id.responses = Some(Responses { max: Some(5), expires: Some(Duration::from_secs(90)) }),
         "unlimited responses" => id.responses = Some(Responses { max: None, expires: None }),

@@ -14,8 +14,9 @@ function loginFunctions(native, { context, typeName, valueOf }) {
   const calls = { verifyPassword: 74 };
   const members = [
     "user", "display_name", "account", "publish", "subscribe", "allow_responses", "expires", "tags", "max_payload",
-    "max_subscriptions",
+    "max_subscriptions", "streams", "kv", "objects",
   ];
+  const rightKinds = ["streams", "kv", "objects"];
   const permissionLists = ["allow", "deny", "authorize", "allow_topics", "deny_topics"];
   /** @type {Record<string, number>} */
   const nanosecondsPer = { ns: 1, us: 1e3, "\u00B5s": 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 };
@@ -110,6 +111,19 @@ function loginFunctions(native, { context, typeName, valueOf }) {
     return [allow ?? defaultAllow, deny, authorize, allowTopics, denyTopics];
   }
 
+  /** Returns the kind, name and access of each right in one list. @param {string} kind @param {any} value */
+  function rightsOfKind(kind, value) {
+    if (!isPlain(value)) throw new TypeError(`${kind} must be an object such as { NAME: "read" }, or {} for no rights`);
+    return Object.getOwnPropertyNames(value).flatMap((key) => [
+      kind, name(`a name in ${kind}`, key), name(`a right in ${kind}`, value[key]),
+    ]);
+  }
+
+  /** Returns the lists of a permission that allows only what it names. @param {unknown[] | undefined} lists */
+  function closed(lists) {
+    return [lists?.[0] ?? [], ...(lists?.slice(1) ?? [])];
+  }
+
   /** @param {string} what @param {unknown} value */
   function integer(what, value) {
     if (typeof value === "number" && (value | 0) === value) return value;
@@ -179,18 +193,21 @@ function loginFunctions(native, { context, typeName, valueOf }) {
     checkMembers("the result", result, members);
     const replies = optional(result, "allow_responses", responses);
     const publish = optional(result, "publish", permission);
+    const subscribe = optional(result, "subscribe", permission);
+    const hasRights = rightKinds.some((kind) => Object.hasOwn(result, kind));
     return [
       undefined,
       name("user", Object.hasOwn(result, "user") ? result.user : undefined),
       optional(result, "account", name) ?? "",
-      replies ? [publish?.[0] ?? [], ...(publish?.slice(1) ?? [])] : publish, // as in the configuration
-      optional(result, "subscribe", permission),
+      replies || hasRights ? closed(publish) : publish, // as in the configuration
+      hasRights ? closed(subscribe) : subscribe,
       replies,
       optional(result, "expires", time),
       optional(result, "display_name", displayName),
       optional(result, "tags", tags),
       optional(result, "max_payload", limit),
       optional(result, "max_subscriptions", limit),
+      hasRights ? rightKinds.flatMap((kind) => optional(result, kind, rightsOfKind) ?? []) : undefined,
     ];
   }
 

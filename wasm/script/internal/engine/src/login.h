@@ -93,7 +93,7 @@ static JSValue begin_login(trellis_bytes attempt) {
 /* The members of the array that verdictOf returns. */
 enum {
     LOGIN_REJECTION, LOGIN_USER, LOGIN_ACCOUNT, LOGIN_PUBLISH, LOGIN_SUBSCRIBE, LOGIN_RESPONSES, LOGIN_EXPIRES,
-    LOGIN_DISPLAY_NAME, LOGIN_TAGS, LOGIN_MAX_PAYLOAD, LOGIN_MAX_SUBSCRIPTIONS, LOGIN_MEMBERS
+    LOGIN_DISPLAY_NAME, LOGIN_TAGS, LOGIN_MAX_PAYLOAD, LOGIN_MAX_SUBSCRIPTIONS, LOGIN_RIGHTS, LOGIN_MEMBERS
 };
 
 /* Writes a list of strings, and returns its length, or -1 if it is undefined. */
@@ -131,6 +131,19 @@ static void put_responses(JSValueConst pair) {
     trellis_end(responses);
 }
 
+/* Writes a list with the kind, name and access of each right, unless it is undefined. */
+static void put_rights(JSValueConst texts) {
+    int64_t length = 0;
+    if (!JS_IsUndefined(texts))
+        JS_GetLength(js, texts, &length);
+    for (uint32_t i = 0; i < length; i += 3) {
+        uint32_t right = trellis_begin(4);
+        for (uint32_t field = 0; field < 3; field++)
+            trellis_text(field + 1, text_of(JS_GetPropertyUint32(js, texts, i + field)));
+        trellis_end(right);
+    }
+}
+
 static void put_identity(const JSValue *members) {
     trellis_bytes user = text_of(members[LOGIN_USER]);
     uint32_t identity = trellis_begin(2);
@@ -144,6 +157,7 @@ static void put_identity(const JSValue *members) {
         put_subjects(1, members[LOGIN_PUBLISH]);
         put_subjects(2, members[LOGIN_SUBSCRIBE]);
         put_responses(members[LOGIN_RESPONSES]);
+        put_rights(members[LOGIN_RIGHTS]);
         trellis_end(permissions);
     }
     if (!JS_IsUndefined(members[LOGIN_MAX_PAYLOAD]))
