@@ -26,6 +26,8 @@ type Definition struct {
 	Reserved []string
 	// Mappings rewrite the subjects that clients of the account publish on.
 	Mappings []*mapping.Mapping
+	// Domain is the JetStream domain whose API the mappings make the account's own, or "".
+	Domain string
 	// Trace configures the tracing of messages with a traceparent header; nil disables it.
 	Trace *Trace
 	// ClientEvents names the events that the server publishes below $CLIENT: connect, disconnect, subscribe and
@@ -112,6 +114,9 @@ func (a *Account) Permits(own *auth.Permissions) *auth.Permissions {
 	narrowed.Publish.Deny = slices.Concat(narrowed.Publish.Deny, d.Reserved)
 	return &narrowed
 }
+
+// Domain returns [Definition.Domain].
+func (a *Account) Domain() string { return a.definition.Load().Domain }
 
 // Mappings returns the current mappings, or nil.
 func (a *Account) Mappings() *mapping.Rules { return a.definition.Load().rules }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/core/account/jsrights"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -18,6 +19,7 @@ type Permissions struct {
 	publishLists *lists    // a pointer keeps the type comparable
 	hidden       *[]string // see HiddenSubjects; nil without a subscribe deny list
 	onDemand     *onDemand // nil without a list authorize
+	rights       *jsrights.Set
 }
 
 // lists is the source of one [sides].
@@ -79,10 +81,12 @@ func Compile(p *auth.Permissions) (*Permissions, error) {
 		nothing := auth.Subjects{Allow: []string{}}
 		p = &auth.Permissions{Publish: nothing, Subscribe: nothing}
 	}
+	p = new(p.WithClosedLists())
 	undivided := func(entry string) []string { return []string{entry} }
 	c := &Permissions{
 		publish:   compileSides(p.Publish, undivided),
 		subscribe: compileSides(p.Subscribe, strings.Fields),
+		rights:    jsrights.New(p.Rights, p.Holder),
 	}
 	c.publishLists = &lists{allow: p.Publish.Allow, deny: p.Publish.Deny, topicWildcards: p.Publish.TopicWildcards}
 	if len(p.Subscribe.Deny) > 0 {
@@ -161,7 +165,7 @@ func (p *Permissions) CanPublish(name []byte) bool {
 	if p.publish.allow != nil && rulesOf(p.publish.allowFor(literal)).Match(literal, found) {
 		return false
 	}
-	return p.publish.deny == nil || rulesOf(p.publish.deny).Match(literal, found)
+	return p.publish.deny == nil || !p.PublishDenied(name)
 }
 
 // CanPublishAll reports whether one allow entry covers a valid pattern, and no deny entry overlaps it.
@@ -192,20 +196,26 @@ func (p *Permissions) HiddenSubjects() []string {
 	return slices.DeleteFunc(slices.Clone(*p.hidden), hasQueue)
 }
 
-// PublishDenied reports whether the deny list matches a literal subject, regardless of the allow list.
+// PublishDenied reports whether the deny list matches a literal subject, regardless of the allow list. A mark on a
+// consumer's name does not get around it.
 func (p *Permissions) PublishDenied(name []byte) bool {
-	return p != nil && p.publish.denies(subject.View(name), "")
+	if p == nil || p.publish.deny == nil {
+		return false
+	}
+	plain, isMarked := jsrights.Unmark(subject.View(name))
+	return p.publish.denies(subject.View(name), "") || isMarked && p.publish.denies(plain, "")
 }
 
 // CanSubscribe reports whether name may be subscribed to in queue, empty for a plain subscription. An allow entry must
 // cover every subject of the subscription. A deny entry must match name as literal text, so "a.*" refuses "a.>", as in
 // nats-server; any other subscription that is wider than a denied subject is accepted (see NeedsDeliveryFilter). If
-// allow entries with a queue match name, a queue subscription must be in one of their queues.
+// allow entries with a queue match name, a queue subscription must be in one of their queues. A user with rights
+// needs no allow entry for an inbox of its own.
 func (p *Permissions) CanSubscribe(name, queue string) bool {
 	if p == nil {
 		return true
 	}
-	return p.subscribe.allows(name, queue) && !p.subscribe.denies(name, queue)
+	return (p.subscribe.allows(name, queue) || p.allowsAsInbox(name)) && !p.subscribe.denies(name, queue)
 }
 
 // NeedsDecision reports whether an authorizer decides an operation: the list authorize covers all of its subject, which
@@ -217,6 +227,9 @@ func (p *Permissions) NeedsDecision(action auth.Action, name, queue string) bool
 	if action == auth.Subscribe {
 		return subject.ValidSubscription(name) && p.onDemand.subscribe.allows(name, queue) &&
 			!p.subscribe.allows(name, queue) && !p.subscribe.denies(name, queue)
+	}
+	if _, isMarked := jsrights.Unmark(name); isMarked { // an authorizer would take it for another consumer
+		return false
 	}
 	// A published subject is literal text.
 	matches := func(list ruleList) bool { return !rulesOf(list).Match(name, func(rule) bool { return false }) }

@@ -28,6 +28,7 @@ const (
 	acknowledges               // the same, if its body is "+NXT"
 	getsMessage                // its reply subject gets a stored message
 	takesSnapshot              // its response has the stored messages of any subject
+	usesRight                  // none of these, but its reply subject must be the user's; see mayDirectTo
 )
 
 // delegationOn returns the kind of the requests on a subject of any domain, if the source's permissions may limit them.

@@ -60,6 +60,7 @@ type matchEntry struct {
 	storesImported bool // a destination behind a stream import may store them
 	hasOwnMember   bool // the source is a queue member that has turned echo off, and peers are among the destinations
 	decidable      bool // it is denied unless an authorizer says yes
+	byRight        bool // only the user's rights allow it; see stream_rights.go
 
 	subject []byte
 	scope   *importScope // nil in the source's own account

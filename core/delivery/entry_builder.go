@@ -40,11 +40,15 @@ func (eb *entryBuilder) build(e *matchEntry, name []byte) {
 	e.reserved = e.closed || !eb.publishCheck.role().MayPublish(name)
 	e.denied = e.reserved || eb.publishCheck.permissions != nil && !CanPublish(eb.publishCheck.permissions, name)
 	e.decidable = false
-	if e.denied {
-		eb.applyPermit(e)
-	}
+	e.byRight = false
 	e.delegation = eb.publishCheck.delegationOn(name)
 	e.gated = eb.from.isPeer() && !eb.from.peer.peer.mayReceive(name)
+	if e.denied || e.gated {
+		eb.applyRights(e)
+	}
+	if e.denied && !e.byRight {
+		eb.applyPermit(e)
+	}
 	eb.findDestinations(e, eb.from.account)
 	eb.findStage(e)
 }

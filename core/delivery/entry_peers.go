@@ -52,7 +52,7 @@ func (eb *entryBuilder) reachesLeaf(e *matchEntry, sub *Subscription) bool {
 		return false // the entry server has its own connection to the hub
 	case routed && eb.from.isLeaf() && shadow == nil && (link == eb.from.leaf || eb.from.fromCluster(sub)):
 		return false
-	case !link.Gate.MaySend(name, sub.queue):
+	case !link.Gate.MaySend(name, sub.queue), link.hidesReply(sub, name):
 		return false
 	}
 	if sub.queue == "" {

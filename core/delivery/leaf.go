@@ -3,6 +3,7 @@ package delivery
 import (
 	"hash/maphash"
 
+	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -50,6 +51,10 @@ type LeafGate interface {
 	HiddenSubjects() []string
 	// MayReceive reports whether the other side may send a message.
 	MayReceive(subject []byte) bool
+	// Holder returns the permissions of the other side's user if they have rights, which MayReceive ignores, or nil.
+	Holder() *account.Permissions
+	// LetsIn is MayReceive without the permissions of that user.
+	LetsIn(subject []byte) bool
 	// MayReceiveAll is MayReceive for every subject of a pattern.
 	MayReceiveAll(pattern string) bool
 	// MayPublishEverything reports whether the user of the other side has no publish permissions.

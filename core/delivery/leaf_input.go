@@ -50,6 +50,12 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		m.Subject, queues = m.Subject[replypath.PrefixLen:], everyQueue
 	}
 	e := s.matcher.lookup(m.Subject)
+	if e.byRight {
+		e = p.leafInput.markFromLeaf(&s.publishCheck, e, m)
+	}
+	if e == nil {
+		return netio.More
+	}
 	if e.gated && !e.useResponse(&s.from, m) {
 		s.from.sender.DeniedSubject(m.Subject)
 		s.feedback.reportRefusal()

@@ -294,6 +294,8 @@ func (g *leafGate) Denies(name []byte) bool             { return !g.MaySend(name
 func (g *leafGate) MayReceive(name []byte) bool         { return g.permissions.CanPublish(name) }
 func (g *leafGate) MayReceiveAll(pattern string) bool   { return g.permissions.CanPublishAll(pattern) }
 func (g *leafGate) UserRights() rights.Set              { return rights.Of(g.permissions.PublishLists()) }
+func (*leafGate) Holder() *account.Permissions          { return nil }
+func (*leafGate) LetsIn([]byte) bool                    { return true }
 func (g *leafGate) MayPublishEverything() bool          { return true }
 func (g *leafGate) MayJoin([]byte, string) bool         { return true }
 func (g *leafGate) MayPresent(name []byte) bool         { return g.MayReceive(name) }

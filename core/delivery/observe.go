@@ -163,13 +163,13 @@ func (p *Publisher) finishQueued() netio.Status {
 // authorizer, and reports true if the connection closes meanwhile.
 func (p *Publisher) Denies(name []byte) bool {
 	e := p.decidedEntry(name)
-	return e == nil || e.denied
+	return e == nil || e.denied || e.byRight // a right holds only for a message whose reply subject is checked
 }
 
 // Permits is the opposite of Denies, and also returns the subject after mappings, which is empty if they drop it.
 func (p *Publisher) Permits(name []byte) (mapped []byte, permitted bool) {
 	e := p.decidedEntry(name)
-	if e == nil || e.denied {
+	if e == nil || e.denied || e.byRight {
 		return nil, false
 	}
 	return slices.Clone(e.subject), true

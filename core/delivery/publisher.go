@@ -55,7 +55,8 @@ func (p *Publisher) Publish(m *Message) netio.Status {
 		e = mt.applyMapping(e)
 	}
 	// The usual message needs no trace, inspection or authorization, and follows none that waits for a transform.
-	if !p.inspect && !p.queue.busy() && !needsAuthorization(e, m) && !p.source.tracer.mayTrace(m) {
+	if !p.inspect && !p.queue.busy() && (!needsAuthorization(e, m) || e.isUsualUseOfRight(m)) &&
+		!p.source.tracer.mayTrace(m) {
 		if next := e.final(&p.source.batch); next != nil {
 			p.accept(next, m)
 			if !p.source.deliverer.deliver(next, m) && len(m.Reply) > 0 {
@@ -63,6 +64,9 @@ func (p *Publisher) Publish(m *Message) netio.Status {
 			}
 			return netio.More
 		}
+	}
+	if e.byRight {
+		e = p.markedEntry(e, m)
 	}
 	if e.decidable && p.mustAsk(e) {
 		return p.publishWhenDecided(e, m)
@@ -347,7 +351,7 @@ func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 		return false
 	case e.reserved, denied && !e.useResponse(&s.from, m):
 		s.tracer.current.Refuse(s.from.sender.DeniedSubject(m.Subject))
-	case s.publishCheck.deniesReply(m.Reply):
+	case s.publishCheck.deniesReply(m.Reply), e.byRight && !s.from.isLeaf() && !s.publishCheck.mayDirectTo(m.Reply):
 		s.tracer.current.Refuse(s.from.sender.DeniedReply(m.Reply))
 	case delegated != nil && s.from.isLeaf(): // a violation would let any of its clients end the connection
 		p.leafInput.logDelegation(m.Subject, delegated)

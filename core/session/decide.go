@@ -51,7 +51,7 @@ func subscribeKey(name, queue string) decision.Key {
 func ListedState(p *account.Permissions, k decision.Key) decision.State {
 	publishes := k.Action == auth.Publish
 	switch {
-	case p == nil, publishes && delivery.CanPublish(p, []byte(k.Subject)):
+	case p == nil, publishes && delivery.CanPublish(p, []byte(k.Subject)), publishes && hasRightTo(p, k.Subject):
 		return decision.Allowed
 	case !publishes && p.CanSubscribe(k.Subject, k.Queue):
 		return decision.Allowed
@@ -63,6 +63,11 @@ func ListedState(p *account.Permissions, k decision.Key) decision.State {
 		return decision.Denied
 	}
 	return decision.Undecided
+}
+
+func hasRightTo(p *account.Permissions, name string) bool {
+	allowed, _ := p.JudgeByRights([]byte(name))
+	return allowed
 }
 
 func isText(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, "\x00") }
@@ -129,7 +134,7 @@ func (c *Conn) PinPermit(action auth.Action, name, queue string) bool {
 func (c *Conn) CanPublishAfterClose(name []byte) bool {
 	g, k := c.login.current(), publishKey(name)
 	if ListedState(g.permissions, k) != decision.Undecided {
-		return g.allows(k)
+		return delivery.CanPublish(g.permissions, name) // no right allows a will
 	}
 	ctx, cancel := context.WithTimeout(c.manager.ctx, c.EffectiveLogin().Timeout)
 	defer cancel()

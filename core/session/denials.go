@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/account/jsrights"
 	"github.com/trellismq/trellis/core/delivery"
 	"github.com/trellismq/trellis/core/session/decision"
 	"github.com/trellismq/trellis/internal/base/reserved"
@@ -62,8 +63,22 @@ type denialLog struct {
 
 // DenyPublish logs and counts a message that the connection may not publish. Any goroutine may call it.
 func (c *Conn) DenyPublish(subject []byte) {
-	c.Errorf("Publish Violation - Subject %q", subject)
+	c.Errorf("Publish Violation - Subject %q%s", subject, c.login.current().adviceFor(subject))
 	c.countDenial(publishKey(subject))
+}
+
+// adviceFor returns the end of the log's line about a denied publish. It names the right that would allow it, if any.
+func (g *grant) adviceFor(name []byte) string {
+	isFromJWT := g.identity.Issuer != "" || g.identity.Delegated // which has no rights
+	p := g.permissions
+	if p == nil || isFromJWT || p.PublishDenied(name) || hasRightTo(p, string(name)) {
+		return ""
+	}
+	needed := jsrights.Needed(string(name), g.account.Domain())
+	if needed == "" {
+		return ""
+	}
+	return "; it needs " + needed
 }
 
 // denySubscription counts a subscription that the connection may not have, and remembers that it lacks it.

@@ -38,9 +38,13 @@ func (g *grant) clone() *grant {
 var anonymous = &grant{identity: new(auth.Identity)}
 
 // RulesOf returns the effective permissions of a connection in its account. It fails if the user's name or the client
-// ID does not fit into a topic filter.
+// ID does not fit into a topic filter or a right.
 func RulesOf(a *auth.Attempt, id *auth.Identity, in *account.Account) (*auth.Permissions, error) {
-	return userRules(id, in).ResolveTopics(userName(id), a.ClientID())
+	rules, err := userRules(id, in).ResolveTopics(userName(id), a.ClientID())
+	if err != nil {
+		return nil, err
+	}
+	return in.ResolveRights(rules, userName(id), id)
 }
 
 // userRules returns the permissions of an identity in its account. A user whom an auth callout has put into the
@@ -62,20 +66,24 @@ func userRules(id *auth.Identity, in *account.Account) *auth.Permissions {
 }
 
 // withDefaults fills in the side that a user's permissions leave out. Either argument may be nil. Permissions without
-// any side are how a plugin permits everything.
+// any side are how a plugin permits everything. Rights count as both sides of the user's, and as the publish side of
+// the defaults.
 func withDefaults(own, defaults *auth.Permissions) *auth.Permissions {
-	if own == nil || defaults == nil {
+	if own == nil || defaults == nil || own.Rights != nil {
 		return own
 	}
 	isGiven := func(s auth.Subjects) bool { return s.Restricts() || s.Deny != nil || s.DenyTopics != nil }
 	hasPublish, hasSubscribe := isGiven(own.Publish) || own.Responses != nil, isGiven(own.Subscribe)
+	defaults = new(defaults.WithClosedLists())
 	switch {
 	case hasPublish == hasSubscribe:
 		return own
 	case hasPublish:
 		return &auth.Permissions{Publish: own.Publish, Responses: own.Responses, Subscribe: defaults.Subscribe}
 	}
-	return &auth.Permissions{Publish: defaults.Publish, Responses: defaults.Responses, Subscribe: own.Subscribe}
+	filled := *defaults
+	filled.Subscribe = own.Subscribe
+	return &filled
 }
 
 // newGrant compiles the permissions of an identity. It reuses those of previous, which may be nil, if they are equal.
@@ -164,7 +172,7 @@ func withholds(p *account.Permissions, filter, queue string, name []byte) bool {
 	if hasDollar && p.HidesDollarSubjects(filter, queue) && !p.CanSubscribe(subject.View(name), queue) {
 		return true
 	}
-	return DeliveryDenied(p, name, queue)
+	return p.HidesFromShortInbox(filter, queue, name) || DeliveryDenied(p, name, queue)
 }
 
 // DeliveryDenied reports whether permissions, which may be nil, keep a message from a client's subscription. A deny
@@ -182,7 +190,7 @@ func DeliveryDenied(p *account.Permissions, subject []byte, queue string) bool {
 
 // needsDeliveryFilter reports whether withholds may be true for a message of an allowed subscription.
 func needsDeliveryFilter(p *account.Permissions, name, queue string) bool {
-	if p.HidesDollarSubjects(name, queue) {
+	if p.HidesDollarSubjects(name, queue) || p.IsShortInbox(name, queue) {
 		return true
 	}
 	return p.NeedsDeliveryFilter(name, queue) || mqttcopy.MayMatch(name) && p.NeedsDeliveryFilter(">", queue)

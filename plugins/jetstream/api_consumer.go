@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/trellismq/trellis/core/account/jsrights"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/internal/base/header"
@@ -56,6 +57,7 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	r.recordOwner(s, &body.Config)
 	created, err := s.consumers.Create(r, &body, consumer.Requester{
 		Client: r.clientInfo, Rights: rights.Read(r.header), Imports: header.Has(r.header, wire.HeaderRequestInfo),
+		Limits: r.limits,
 	})
 	r.afterResponse = created.Activate
 	if err != nil {
@@ -71,7 +73,8 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	s.awaitRecord(r, created.Info.Config)
 	response.ConsumerInfo = r.describeConsumer(created.Info)
 	if config := created.Info.Config; s.local != nil && !config.Push() {
-		r.interest = []subscriptionRef{{Subject: wire.PullPrefix + s.Name + "." + created.Info.Name}}
+		token := jsrights.OwnersToken(created.Info.Name, r.limits.Owner)
+		r.interest = []subscriptionRef{{Subject: wire.PullPrefix + s.Name + "." + token}}
 	}
 	return nil
 }
@@ -149,6 +152,9 @@ func (r *request) deleteConsumer(response *api.SuccessResponse) error {
 		return err
 	}
 	response.Success = true
+	if r.limits.Owner != "" { // such a consumer is not durable, so it has no record
+		return s.consumers.DeleteOwned(r, r.arg(1), r.limits.Owner)
+	}
 	return s.deleteConsumer(r, r.arg(1))
 }
 

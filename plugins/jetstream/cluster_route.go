@@ -267,9 +267,10 @@ func (c *cluster) execute(ctx context.Context, f *forwardedRequest) forwardedRes
 		return forwardedResponse{Declined: true}
 	}
 	r := &request{
-		Context: ctx, js: c.js, accountName: f.Account, subject: f.Subject, args: e.args(operation),
+		Context: ctx, js: c.js, accountName: f.Account, subject: f.Subject,
 		header: f.Header, body: f.Body, client: f.Client, origin: f.Cluster,
 	}
+	r.readSubject(e, operation)
 	if f.Stream != (meta.ID{}) {
 		return c.executeOnStream(r, e, f.Stream)
 	}

@@ -21,6 +21,8 @@ type endpoint struct {
 	secret     bool // the audit advisory leaves out the request
 	systemOnly bool // other accounts get no response
 	ownAccount bool // with systemOnly: the account that the first wildcard names gets one too
+	// obeysLimits is set if the handler checks request.limits. The second wildcard then stands for a consumer.
+	obeysLimits bool
 
 	// These apply in a cluster.
 	servedBy    executor
@@ -142,15 +144,15 @@ var endpoints = []endpoint{
 	},
 	{
 		pattern: "CONSUMER.CREATE.*.*", access: writesConsumer, idempotent: true, needsClient: true,
-		handle: typed("consumer_create", (*request).createConsumer),
+		obeysLimits: true, handle: typed("consumer_create", (*request).createConsumer),
 	},
 	{
 		pattern: "CONSUMER.CREATE.*.*.>", access: writesConsumer, idempotent: true, needsClient: true,
-		handle: typed("consumer_create", (*request).createConsumer),
+		obeysLimits: true, handle: typed("consumer_create", (*request).createConsumer),
 	},
 	{
 		pattern: "CONSUMER.DURABLE.CREATE.*.*", access: writesConsumer, idempotent: true, needsClient: true,
-		handle: typed("consumer_create", (*request).createDurable),
+		obeysLimits: true, handle: typed("consumer_create", (*request).createDurable),
 	},
 	{
 		pattern: "CONSUMER.NAMES.*", access: readsStream,
@@ -160,13 +162,16 @@ var endpoints = []endpoint{
 		pattern: "CONSUMER.LIST.*", access: readsStream,
 		handle: orRecorded("consumer_list", (*request).listConsumers, (*request).listRecordedConsumers),
 	},
-	{pattern: "CONSUMER.INFO.*.*", access: readsConsumer, handle: typed("consumer_info", (*request).consumerInfo)},
+	{
+		pattern: "CONSUMER.INFO.*.*", access: readsConsumer, obeysLimits: true,
+		handle: typed("consumer_info", (*request).consumerInfo),
+	},
 	{
 		pattern: "CONSUMER.UNACKED.*.*", access: readsConsumer, quiet: true,
 		handle: typed("consumer_unacked", (*request).listUnacked),
 	},
 	{
-		pattern: "CONSUMER.DELETE.*.*", access: writesConsumer,
+		pattern: "CONSUMER.DELETE.*.*", access: writesConsumer, obeysLimits: true,
 		handle: typed("consumer_delete", (*request).deleteConsumer),
 	},
 	{

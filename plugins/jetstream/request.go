@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/core/account/jsrights"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/internal/base/header"
@@ -35,6 +36,7 @@ type request struct {
 	subject, reply string
 	args           []string // see endpoint.args
 	header, body   []byte
+	limits         jsrights.Limits // that the rights of its user call for
 
 	// Set only in a cluster.
 	client      *api.ClientInfo // of a forwarded request
@@ -71,9 +73,10 @@ func (js *JetStream) handle(m *broker.Message) {
 	duringStart := js.starting.Load() // before the account is looked up
 	r := &request{
 		js: js, accountName: m.Account, account: js.account(m.Account), duringStart: duringStart,
-		connection: m.Connection, subject: name, reply: string(m.Reply), args: e.args(operation),
+		connection: m.Connection, subject: name, reply: string(m.Reply),
 		header: bytes.Clone(m.Header()), body: bytes.Clone(m.Body()),
 	}
+	r.readSubject(e, operation)
 	switch {
 	case js.cluster == nil && e.handle == nil:
 	case js.cluster != nil && r.fromOtherImplementation():
@@ -135,7 +138,7 @@ func (r *request) serve(e *endpoint) {
 	case r.accountName == r.js.Broker.SystemAccount() && e.pattern != "INFO" && !e.systemOnly:
 		result = r.encode(errorResponse("system", api.ErrNotEnabledForAccount))
 	case r.js.cluster != nil:
-		result = r.js.cluster.route(r, e)
+		result = r.explainOldLeader(r.js.cluster.route(r, e))
 	default:
 		result = r.execute(e)
 	}
@@ -290,5 +293,5 @@ func (r *request) consumer() (*consumer.Consumer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.consumers.Get(r.arg(1))
+	return s.consumers.GetOwned(r.arg(1), r.limits.Owner)
 }

@@ -83,11 +83,20 @@ func startTestServer(
 	t testing.TB, now clock.Clock, driver storage.Driver, settings string, wrap func(storage.Store) storage.Store,
 ) *testServer {
 	t.Helper()
+	return startTestServerWith(t, broker.Options{}, now, driver, settings, wrap)
+}
+
+// startTestServerWith is startTestServer with options for its broker.
+func startTestServerWith(
+	t testing.TB, o broker.Options, now clock.Clock, driver storage.Driver, settings string,
+	wrap func(storage.Store) storage.Store,
+) *testServer {
+	t.Helper()
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
 	s := &testServer{
 		t: t, clock: now, log: log,
 		stores: testStores{enginetest.Shelf{"main": enginetest.OpenStore(t, driver, settings, log)}, wrap},
-		broker: brokertest.Start(t, broker.Options{}),
+		broker: brokertest.Start(t, o),
 	}
 	s.start()
 	t.Cleanup(func() {

@@ -77,7 +77,7 @@ func subjectsOf(sample *observe.Sample) (subjects [][]byte) {
 func VisibleTo(permissions *auth.Permissions) func(*observe.Sample) bool {
 	compiled, err := account.Compile(permissions)
 	denied := func(name []byte) bool {
-		return compiled != nil && (!compiled.CanSubscribe(string(name), "") || compiled.DeliveryDenied(name, ""))
+		return !compiled.ListsAllowSubscription(string(name), "") || compiled.DeliveryDenied(name, "")
 	}
 	return func(sample *observe.Sample) bool {
 		return err == nil && !sample.Hidden && !slices.ContainsFunc(subjectsOf(sample), denied)

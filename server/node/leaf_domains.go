@@ -30,6 +30,7 @@ func useDefaultDomain(d *account.Definition, o *config.Options) error {
 	if domain == "" || configured.JetStreamFor(o, d.Name) {
 		return nil
 	}
+	d.Domain = domain
 	remote := "$JS." + domain + ".API."
 	routes := map[string]string{"$KV.>": remote + "$KV.>", "$OBJ.>": remote + "$OBJ.>"}
 	for _, group := range []string{"INFO", "STREAM.>", "CONSUMER.>", "DIRECT.>", "META.>", "SERVER.>", "ACCOUNT.>"} {

@@ -140,7 +140,7 @@ func (l *link) Connect(document []byte) {
 		}
 	}
 	l.evictDuplicate(b)
-	user := effectivePermissions(g.rules)
+	user := withRights(effectivePermissions(g.rules))
 	l.establish(b, func() {
 		info := m.infoLocked(l)
 		info.Accepted = true

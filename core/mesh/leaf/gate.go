@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/account/jsrights"
 	"github.com/trellismq/trellis/core/delivery/leafshare"
 	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
@@ -139,8 +140,10 @@ type gate struct {
 	userSends, userReceives filter
 	userAcks                filter
 	acks                    ackRules
-	userRights              rights.Set // those of userSends, without what withCopies adds
-	responses               *responses // nil without allow_responses
+	userRights              rights.Set           // those of userSends, without what withCopies adds
+	holder                  *account.Permissions // nil unless that user has rights to streams or buckets
+	byRights                filter               // covers the subjects of those rights, and more
+	responses               *responses           // nil without allow_responses
 	// grantedSend and grantedReceive are the permissions of this side, if it has logged in there.
 	grantedSend, grantedReceive filter
 	// outbound and inbound are the deny lists of the remote and of JetStream.
@@ -192,8 +195,10 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 		outbound = slices.Concat(outbound, m.config.LocalSubjects(a.Name()))
 	}
 	reserved := a.Permits(new(auth.Permissions)).Publish.Deny
-	g.userRights = rights.Of(user.Publish)
-	filters := g.userLists(user)
+	filters, err := g.setUser(user)
+	if err != nil {
+		return nil, err
+	}
 	filters[&g.grantedSend] = listsOf(r.exports)
 	filters[&g.grantedReceive] = listsOf(r.imports)
 	filters[&g.outbound] = auth.Subjects{Deny: slices.Concat(outbound, r.denyOutbound)}
@@ -218,12 +223,27 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 	return g, g.setLists(l, filters)
 }
 
-// userLists returns the lists of all filters that follow from the permissions of the other side's user.
-func (g *gate) userLists(user auth.Permissions) map[*filter]auth.Subjects {
-	return map[*filter]auth.Subjects{
-		&g.userSends: withCopies(user.Publish), &g.userReceives: withCopies(user.Subscribe),
-		&g.userAcks: {Deny: deniedAcks(user.Publish.Deny)},
+// setUser applies the permissions of the other side's user, and returns the lists of the filters that follow from them.
+func (g *gate) setUser(user auth.Permissions) (filters map[*filter]auth.Subjects, err error) {
+	g.userRights = rights.Of(user.Publish)
+	g.holder = nil
+	if len(user.Rights) > 0 {
+		g.holder, err = account.Compile(&user)
 	}
+	return map[*filter]auth.Subjects{
+		&g.userSends: withCopies(user.Publish), &g.userReceives: withCopies(withRights(user).Subscribe),
+		&g.userAcks: {Deny: deniedAcks(user.Publish.Deny)},
+		&g.byRights: {Allow: append([]string{}, jsrights.New(user.Rights, user.Holder).Patterns()...)},
+	}, err
+}
+
+// withRights returns lists that also cover all that a user's rights allow. They cover more, which this side drops.
+func withRights(user auth.Permissions) auth.Permissions {
+	if held := jsrights.New(user.Rights, user.Holder); held != nil {
+		user.Publish.Allow = slices.Concat(user.Publish.Allow, held.Patterns())
+		user.Subscribe.Allow = slices.Concat(user.Subscribe.Allow, []string{jsrights.InboxPrefix + ">"})
+	}
+	return user
 }
 
 // setLists compiles the lists of some filters of a gate that is not in use yet.
@@ -293,12 +313,27 @@ func (g *gate) HiddenSubjects() []string {
 // second one, and deliver on a subject that bypasses the permissions.
 func (g *gate) MayReceive(wire []byte) bool {
 	name := subject.View(wire)
-	return !strings.HasPrefix(name, "_GR_.") && g.inbound.allows(name, "") &&
-		(g.userSends.allows(name, "") || g.needsNoPermission(name)) && originalsPass(name, &g.copies.receiving)
+	plain, isMarked := jsrights.Unmark(name)
+	isAllowed := g.userSends.allows(name, "") && (!isMarked || g.userSends.allows(plain, ""))
+	return (isAllowed || g.needsNoPermission(plain)) && g.LetsIn(wire)
 }
+
+// LetsIn implements [delivery.LeafGate].
+func (g *gate) LetsIn(wire []byte) bool {
+	name := subject.View(wire)
+	plain, isMarked := jsrights.Unmark(name)
+	return !strings.HasPrefix(name, "_GR_.") && g.inbound.allows(name, "") &&
+		(!isMarked || g.inbound.allows(plain, "")) && originalsPass(name, &g.copies.receiving)
+}
+
+// Holder implements [delivery.LeafGate].
+func (g *gate) Holder() *account.Permissions { return g.holder }
 
 // needsNoPermission reports whether the other side may publish on a subject that its permissions do not allow.
 func (g *gate) needsNoPermission(name string) bool {
+	if g.holder != nil && strings.HasPrefix(name, ackPrefix) { // its rights say which consumers it may use
+		return false
+	}
 	return isServerReply(name) && g.userAcks.allows(name, "") && g.mayAcknowledge(name)
 }
 
@@ -358,6 +393,7 @@ func (g *gate) mayReceiveSome(name, queue string) bool {
 	if g.offersAPI && name != jetStreamAPI && strings.HasPrefix(name, apiPrefix) {
 		return false // the whole API is announced, so a spoke need not learn of each stream and consumer
 	}
+	isAllowed := g.userSends.allowsSome(name, "") || g.holder != nil && g.byRights.allowsSome(name, "")
 	return g.inbound.allowsSome(name, "") && g.grantedReceive.allowsSome(name, queue) &&
-		(g.userSends.allowsSome(name, "") || isServerReply(name)) && offerPasses(name, &g.copies.receiving)
+		(isAllowed || isServerReply(name)) && offerPasses(name, &g.copies.receiving)
 }

@@ -348,11 +348,13 @@ func (l *link) UseResponse(name []byte) bool {
 // it. The other side knows its user's permissions, so a message outside them ends the connection. With
 // allow_responses it does not know them, and a late response is no fault of the connection. Neither is
 // a denied acknowledgement, which every leaf node forwards, nor a message that may predate new permissions.
+// Nor does the other side know exactly what its user's rights allow.
 func (l *link) Denied(name []byte) {
 	switch g := l.state.Load().gate.Load(); {
 	case g.userSends.allows(string(name), ""):
 	case g.userSends.allows(withoutGatewayPrefix(string(name)), ""): // as the other side has judged it
-	case g.responses != nil || g.isUpdate || isServerReply(string(name)) || g.userSends.seemsAllowed(string(name)):
+	case g.responses != nil, g.isUpdate, g.holder != nil, isServerReply(string(name)),
+		g.userSends.seemsAllowed(string(name)):
 		if !l.deniedLogged {
 			l.deniedLogged = true
 			l.conn.Errorf("Permissions Violation for Publish to %.256q; such messages are dropped", name)

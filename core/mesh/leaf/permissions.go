@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/core/mesh/peerproto"
 	"github.com/trellismq/trellis/core/session"
@@ -31,14 +32,17 @@ func (l *link) reviewPermissions(b *binding) {
 		return
 	}
 	next := old.clone()
-	next.userRights = rights.Of(user.Publish)
-	err = next.setLists(l, next.userLists(user))
+	filters, err := next.setUser(user)
+	if err == nil {
+		err = next.setLists(l, filters)
+	}
 	if err != nil {
 		l.reconnectForPermissions()
 		return
 	}
 	b.login.rules = rules
 	b.gate.Store(next)
+	user = withRights(user)
 	update := peerproto.LeafInfo{NewPermissions: true,
 		Import: announcedLists(user.Subscribe),
 		Export: announcedLists(user.Publish)}
@@ -83,6 +87,8 @@ func (c *currentGate) HasDenyList() bool                      { return c.Load().
 func (c *currentGate) Denies(stored []byte) bool              { return c.Load().Denies(stored) }
 func (c *currentGate) HiddenSubjects() []string               { return c.Load().HiddenSubjects() }
 func (c *currentGate) MayReceive(name []byte) bool            { return c.Load().MayReceive(name) }
+func (c *currentGate) Holder() *account.Permissions           { return c.Load().Holder() }
+func (c *currentGate) LetsIn(name []byte) bool                { return c.Load().LetsIn(name) }
 func (c *currentGate) MayReceiveAll(pattern string) bool      { return c.Load().MayReceiveAll(pattern) }
 func (c *currentGate) MayPublishEverything() bool             { return c.Load().MayPublishEverything() }
 func (c *currentGate) MayJoin(name []byte, group string) bool { return c.Load().MayJoin(name, group) }

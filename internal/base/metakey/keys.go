@@ -47,6 +47,9 @@ const (
 // SourceOwner is set by a cluster on the durable consumer of a mirror or source. Its value has the IDs of both streams.
 const SourceOwner = Prefix + "source_owner"
 
+// Reader is set by the server on a consumer that a user with the right read has created. Its value identifies the user.
+const Reader = Prefix + "reader"
+
 // Promoted is set by the server on a former mirror of a stream in another domain or account. Its value is "true".
 const Promoted = Prefix + "promoted"
 
@@ -88,6 +91,7 @@ var table = []Key{
 	{Name: Declared, Owner: Stream, Internal: true, Harmless: true},
 	{Name: Applied, Owner: Stream, Internal: true, Harmless: true},
 	{Name: SourceOwner, Owner: Consumer, Internal: true, Harmless: true},
+	{Name: Reader, Owner: Consumer, Internal: true, Harmless: true},
 	{Name: Promoted, Owner: Stream, Internal: true, Harmless: true},
 	{Name: Awaits, Owner: Stream, Internal: true, OnNATS: "takes messages before those consumers exist"},
 	{Name: Origin, Owner: Stream, Internal: true, OnNATS: "serves the unfinished copy"},

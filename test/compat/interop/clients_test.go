@@ -108,6 +108,9 @@ func TestClients(t *testing.T) {
 				if command := rejectionCommands[c.name]; command != nil {
 					t.Run("shows the reason of a rejection", func(t *testing.T) { c.showRejection(t, command) })
 				}
+				if command := rightsCommands[c.name]; command != nil {
+					t.Run("does each job with only its right", func(t *testing.T) { c.useRights(t, command) })
+				}
 				if command := outageCommands[c.name]; command != nil {
 					t.Run("returns after an outage of authentication", func(t *testing.T) {
 						c.outlastOutage(t, command)

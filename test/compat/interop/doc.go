@@ -7,6 +7,8 @@
 // port. Whatever else goes wrong ends the program with a message and an exit code. Node, Python and Rust go on with JetStream: a stream,
 // a consumer, a bucket of keys and one of objects.
 //
+// nats.js, nats-py and the nats tool also do each job of a stream or a bucket as a user who has only the right to it.
+//
 // nats.js also runs in headless Chromium, over WebSocket, and so does the console, against a cluster under load.
 // An EventSource there reads a stream from the HTTP API, directly and behind nginx. The API also has to tell listed
 // pages from foreign ones.

@@ -44,6 +44,7 @@ var excused = map[string]string{
 
 	metakey.Declared: byDeclare, metakey.Applied: byDeclare, metakey.Awaits: byDeclare,
 	metakey.Origin: byMigration, metakey.Closed: byMigration, metakey.InactiveThreshold: byMigration,
+	metakey.Reader:      "the histories have one user, who has no permissions",
 	metakey.SourceOwner: byMirrors, metakey.Promoted: oneAccount,
 
 	"Nmqtt-Receipt":           "only the stream of MQTT's messages reads it",

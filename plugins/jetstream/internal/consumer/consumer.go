@@ -32,6 +32,8 @@ type Consumer struct {
 	hidden  bool   // a direct consumer of a mirror or source, which the API does not list
 	id      uint32 // unique in the set; part of the tags of its subscriptions
 
+	owner string // the value of metakey.Reader, which never changes
+
 	// The tokens that name the consumer in ack and flow control subjects, each with a final dot. shortPath is
 	// "<stream>.<consumer>."; longPath is "<domain>.<account hash>." and shortPath. Both are always accepted.
 	shortPath, longPath string
@@ -94,7 +96,7 @@ type Consumer struct {
 func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *selector.Selector) *Consumer {
 	c := &Consumer{
 		set: s, env: s.env, engine: e, name: e.Name(), created: stored.Created, hidden: stored.Config.Direct,
-		timerAt: nanotime.Never, renewAsideAt: nanotime.Never,
+		timerAt: nanotime.Never, renewAsideAt: nanotime.Never, owner: stored.Config.Metadata[metakey.Reader],
 	}
 	c.shortPath = s.env.Name + "." + c.name + "."
 	c.longPath = longPathPrefix(s.env) + c.shortPath

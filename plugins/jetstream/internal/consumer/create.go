@@ -7,6 +7,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/trellismq/trellis/core/account/jsrights"
 	"github.com/trellismq/trellis/core/delivery/rights"
 	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -34,6 +35,7 @@ type Requester struct {
 	Client  func() *api.ClientInfo
 	Rights  rights.Set // the subjects on which it may publish
 	Imports bool       // it belongs to another account
+	Limits  jsrights.Limits
 }
 
 type createRequest struct {
@@ -44,6 +46,9 @@ type createRequest struct {
 // Create creates a consumer, or updates the one of the same name.
 func (s *Set) Create(ctx context.Context, request *api.ConsumerCreateRequest, by Requester) (Created, error) {
 	r := &createRequest{request, by}
+	if err := s.checkKind(&r.Config, by.Limits); err != nil {
+		return Created{}, err
+	}
 	if r.Config.Direct && r.Config.Sourcing && r.Config.Name != "" {
 		return s.createForSource(ctx, r)
 	}
@@ -73,9 +78,15 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 	// An answer without a commit may rest on outdated state, so change then confirms that this server still leads.
 	var result Created
 	err = s.change(ctx, name, func() (committed bool, err error) {
+		if err := s.checkLimits(name, &config, r.by.Limits); err != nil {
+			return false, err
+		}
 		// This needs the lock, because a denied destination is allowed if the existing consumer already sends the same
 		// messages there.
 		if err := s.checkRights(name, &config, denied); err != nil {
+			return false, err
+		}
+		if err := s.settleOwner(ctx, name, &config, r); err != nil {
 			return false, err
 		}
 		existing, err := s.findTarget(name, r, rules.Stream)

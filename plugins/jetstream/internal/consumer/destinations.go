@@ -34,7 +34,11 @@ func (s *Set) deniedDestinations(config *api.ConsumerConfig, by Requester) []des
 	if by.Imports && s.deliversIntoStream(config) {
 		all = append(all, destination{deliverSubject, config.DeliverSubject})
 	}
-	return slices.DeleteFunc(all, func(d destination) bool { return by.Rights.Covers(d.pattern) })
+	denied := slices.DeleteFunc(all, func(d destination) bool { return by.Rights.Covers(d.pattern) })
+	if by.Limits.KeepsDeliveries && config.Push() {
+		denied = append(denied, destination{deliverSubject, config.DeliverSubject})
+	}
+	return denied
 }
 
 // deliversIntoStream reports whether a stream would store a consumer's deliveries. A stream that records inboxes, or

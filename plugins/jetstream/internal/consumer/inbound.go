@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/account/jsrights"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/contract"
 	"github.com/trellismq/trellis/core/delivery/withheld"
@@ -75,9 +76,14 @@ func (s *Set) EndBatch() { s.batchTime = 0 }
 
 // handleAck passes an acknowledgement to the engine. One with a reply subject is confirmed once it is durable.
 func (c *Consumer) handleAck(m *broker.Message) {
-	tokens := c.metadataTokens(m.Subject)
+	name := m.Subject
+	if c.owner != "" {
+		plain, _ := jsrights.Unmark(subject.View(name))
+		name = []byte(plain)
+	}
+	tokens := c.metadataTokens(name)
 	metadata, ok := wire.ParseMetadata(tokens)
-	if !ok || c.isForTwin(m.Subject, &metadata) {
+	if !ok || c.isForTwin(name, &metadata) {
 		return
 	}
 	kind, argument := wire.ParseAck(m.Body())

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/trellismq/trellis/core/account/jsrights"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -19,21 +20,30 @@ type subscription struct {
 	subject string
 }
 
-func (c *Consumer) pullSubject() string {
-	return wire.PullPrefix + strings.TrimSuffix(c.shortPath, ".")
+func (c *Consumer) pullSubject() string { return pullSubjectAt(c.shortPath) }
+
+func pullSubjectAt(path string) string { return wire.PullPrefix + strings.TrimSuffix(path, ".") }
+
+// paths returns each shortPath by which pull requests and acknowledgements name the consumer.
+func (c *Consumer) paths() []string {
+	if c.owner == "" {
+		return []string{c.shortPath}
+	}
+	return []string{c.shortPath, c.env.Name + "." + jsrights.OwnersToken(c.name, c.owner) + "."}
 }
 
 func (c *Consumer) subscriptions() (all []subscription) {
-	if !c.hidden {
-		all = append(all, subscription{tagPull, c.pullSubject()})
+	for _, path := range c.paths() {
+		if !c.hidden {
+			all = append(all, subscription{tagPull, pullSubjectAt(path)})
+		}
+		if c.takesAcks() {
+			all = append(all,
+				subscription{tagAck, wire.AckPrefix + path + shortAckTokens},
+				subscription{tagAck, wire.AckPrefix + longPathPrefix(c.env) + path + longAckTokens})
+		}
 	}
-	config := c.Config()
-	if c.takesAcks() {
-		all = append(all,
-			subscription{tagAck, wire.AckPrefix + c.shortPath + shortAckTokens},
-			subscription{tagAck, wire.AckPrefix + c.longPath + longAckTokens})
-	}
-	if config.FlowControl {
+	if c.Config().FlowControl {
 		all = append(all,
 			subscription{tagFlow, wire.FlowPrefix + c.shortPath + "*"},
 			subscription{tagFlow, wire.FlowPrefix + c.longPath + "*"})

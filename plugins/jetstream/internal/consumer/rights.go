@@ -1,0 +1,132 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/account/jsrights"
+	"github.com/trellismq/trellis/internal/base/metakey"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// This file checks what the subject of a request cannot say about its user's rights; see jsrights.Limits. A consumer
+// gets an owner if a user with the right read creates it, and keeps that owner for life.
+
+// GetOwned is Get for a request that is limited to the consumers of an owner, unless that is "".
+func (s *Set) GetOwned(name, owner string) (*Consumer, error) {
+	c, err := s.Get(name)
+	if owner != "" && (err != nil || c.owner != owner) {
+		return nil, api.ErrConsumerNotFound
+	}
+	return c, err
+}
+
+// DeleteOwned is Delete for a request that is limited to the consumers of an owner.
+func (s *Set) DeleteOwned(ctx context.Context, name, owner string) error {
+	return s.change(ctx, name, func() (bool, error) {
+		c, err := s.GetOwned(name, owner)
+		if err == nil {
+			err = c.delete(ctx)
+		}
+		return err == nil, err
+	})
+}
+
+// refusal returns the error for a request that needs a right to one consumer, or to all if that is "".
+func (s *Set) refusal(reason, consumer string) error {
+	needed := auth.Right{Kind: auth.Streams, Name: s.env.Name, Access: auth.Consume}
+	if consumer != "" {
+		needed.Name += "/" + consumer
+	}
+	return api.ErrConsumerCreate.With(fmt.Sprintf("permissions violation: %s; that needs the right %v", reason, needed))
+}
+
+// checkKind refuses a kind of consumer that the requester may not have.
+func (s *Set) checkKind(config *api.ConsumerConfig, l jsrights.Limits) error {
+	isReader := l.Owner != ""
+	switch {
+	case (isReader || l.Named) && (config.Direct || config.Sourcing):
+		return s.refusal("the consumer is that of a mirror or source", "")
+	case isReader && config.Durable != "":
+		return s.refusal("the consumer is durable", config.Durable)
+	case isReader && s.stream.Config().Retention == api.WorkQueueRetention:
+		return s.refusal("the stream is a work queue", "")
+	case l.Named && config.Durable == "":
+		return s.refusal("the consumer has no durable_name", "")
+	}
+	return nil
+}
+
+// checkLimits refuses a change of an existing consumer that the requester may not make. The caller has locked the name.
+func (s *Set) checkLimits(name string, config *api.ConsumerConfig, l jsrights.Limits) error {
+	existing, err := s.Get(name)
+	switch {
+	case err != nil: // findTarget tells the causes apart
+		return nil
+	case l.Owner != "" && existing.owner != l.Owner:
+		return s.refusal(fmt.Sprintf("another user has a consumer named %.256q", name), "")
+	case !l.Named, existing.yieldsTo(config):
+		return nil
+	}
+	if setting := confiningChange(existing.Config(), config); setting != "" {
+		return s.refusal("the request changes the consumer's "+setting, "")
+	}
+	return nil
+}
+
+// confiningChange names a changed setting by which an operator may have confined a consumer's user, or returns "".
+func confiningChange(old, next *api.ConsumerConfig) string {
+	switch {
+	case !sameFilters(old, next):
+		return "filter"
+	case old.DeliverSubject != next.DeliverSubject:
+		return deliverSubject
+	case old.HeadersOnly != next.HeadersOnly:
+		return "headers_only"
+	case old.InactiveThreshold != next.InactiveThreshold: // the user could let it expire, and create another
+		return "inactive_threshold"
+	}
+	for _, key := range slices.Concat(slices.Sorted(maps.Keys(old.Metadata)), slices.Sorted(maps.Keys(next.Metadata))) {
+		if strings.HasPrefix(key, metakey.Prefix) && old.Metadata[key] != next.Metadata[key] {
+			return fmt.Sprintf("metadata %.80q", key)
+		}
+	}
+	return ""
+}
+
+// yieldsTo reports whether a requested consumer replaces this one. A reader must not keep a worker from its name.
+func (c *Consumer) yieldsTo(config *api.ConsumerConfig) bool {
+	return c.owner != "" && config.Durable != ""
+}
+
+// settleOwner sets the owner in a requested configuration, and deletes a consumer that yields to it. What the request
+// has there never counts, since clients send back what they have read. The caller has locked the name.
+func (s *Set) settleOwner(ctx context.Context, name string, config *api.ConsumerConfig, r *createRequest) error {
+	owner := r.by.Limits.Owner
+	existing, err := s.Get(name)
+	switch {
+	case errors.Is(err, api.ErrConsumerNotFound):
+	case err != nil: // findTarget reports it
+		return nil
+	case !existing.yieldsTo(config):
+		owner = existing.owner
+	case r.Action == api.UpdateOnly:
+		return api.ErrConsumerDoesNotExist
+	default:
+		if err := existing.delete(ctx); err != nil {
+			return err
+		}
+	}
+	delete(config.Metadata, metakey.Reader)
+	if owner != "" {
+		metadata := map[string]string{metakey.Reader: owner}
+		maps.Copy(metadata, config.Metadata)
+		config.Metadata = metadata
+	}
+	return nil
+}
