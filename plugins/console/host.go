@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/core/config/configured"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/plugins/console/internal/backend"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/module/wiring"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -92,6 +93,23 @@ func (h *consoleHost) Identify(clientID uint64) (backend.Identity, bool) {
 		System: grant.Account == h.Broker().SystemAccount(),
 		Tenant: configured.MayDeploy(h.Options(), grant.Account),
 	}, ok
+}
+
+// LacksRight implements [backend.Host].
+func (h *consoleHost) LacksRight(clientID uint64, domain, operation string) bool {
+	client, open := h.Broker().Client(clientID)
+	if !open {
+		return false
+	}
+	grant, _ := client.Grant()
+	if grant.Permissions == nil || len(grant.Permissions.Rights) == 0 {
+		return false
+	}
+	// The server may map a request into the account's domain or out of it, before it applies the permissions.
+	return !slices.ContainsFunc([]string{domain, "", grant.Permissions.Holder.Domain}, func(judged string) bool {
+		allowed, err := client.Authorize(auth.Publish, api.Subject(judged, operation))
+		return allowed || err != nil
+	})
 }
 
 // Budget implements [backend.Host].

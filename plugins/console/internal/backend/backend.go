@@ -18,6 +18,9 @@ type Host interface {
 	Connect(remote netip.AddrPort) (net.Conn, error)
 	// Identify returns who has logged in on a connection, or false if it is closed.
 	Identify(clientID uint64) (Identity, bool)
+	// LacksRight reports whether a connection's user has rights to streams or buckets, and may not use an operation of
+	// the JetStream API.
+	LacksRight(clientID uint64, domain, operation string) bool
 	// HasSystemAccount reports whether the server has a system account, without which it cannot trace messages.
 	HasSystemAccount() bool
 	// PermitTrace lets a connection trace changes to a destination until revoke is called, also if its user may not

@@ -221,6 +221,7 @@ func (l *logins) startSession(conn *userconn.Conn, from netip.Addr) (*session, e
 	if !open {
 		return nil, refusedLogin(userconn.ErrClosed)
 	}
+	conn.SkipViews(func(operation string) bool { return l.host.LacksRight(clientID, conn.Domain(), operation) })
 	return l.sessions.add(conn, identity, from, l.host.Settings())
 }
 

@@ -69,6 +69,9 @@ func (s *Stream) Get(ctx context.Context, request api.MsgGetRequest) (*api.Store
 }
 
 func (s *Stream) getDirect(ctx context.Context, request api.MsgGetRequest) (*api.StoredMsg, error) {
+	if err := s.conn.CheckView("DIRECT.GET." + s.name); err != nil {
+		return nil, err
+	}
 	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, err

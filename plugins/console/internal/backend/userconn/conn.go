@@ -49,6 +49,7 @@ type Conn struct {
 	// sending is held exclusively by Publish, so that no request causes an error meanwhile.
 	sending  sync.RWMutex
 	watchers refusal.Watchers
+	isDenied func(operation string) bool // see SkipViews
 
 	mu          sync.Mutex
 	waiting     map[string]chan *nats.Msg // by reply subject; guarded by mu
@@ -65,6 +66,7 @@ func (p openPipe) InProcessConn() (net.Conn, error) { return p.conn, nil }
 func Open(pipe net.Conn, credentials Credentials) (*Conn, error) {
 	alive, end := context.WithCancelCause(context.Background())
 	c := &Conn{pipe: pipe, alive: alive, waiting: make(map[string]chan *nats.Msg), domain: credentials.Domain}
+	c.isDenied = func(string) bool { return false }
 	o := nats.GetDefaultOptions()
 	o.InProcessServer = openPipe{pipe}
 	o.Name = Name

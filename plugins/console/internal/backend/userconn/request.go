@@ -128,6 +128,9 @@ func (c *Conn) Call(ctx context.Context, subject string, request, response any) 
 
 // JetStream calls an operation of the JetStream API, such as "STREAM.INFO.ORDERS". Its failure is an [*api.Error].
 func (c *Conn) JetStream(ctx context.Context, operation string, request any, response api.Answer) error {
+	if err := c.CheckView(operation); err != nil {
+		return err
+	}
 	err := c.Call(ctx, c.APISubject(operation), request, response)
 	switch {
 	case errors.Is(err, ErrNoResponders):
