@@ -54,7 +54,7 @@ func (o options) authorizeRowNames() (names []string) {
 	for _, r := range o.authorizeRows() {
 		names = append(names, r.name)
 	}
-	names = append(names, returnRow, questionsRow, joinRow)
+	names = append(names, rightsGetRow, rightsPutRow, returnRow, questionsRow, joinRow)
 	if o.hasBaseline() {
 		names = append(names, unlistedRow)
 	}
@@ -68,12 +68,16 @@ func benchAuthorize(ctx context.Context, o options, programs []program, dir stri
 	if err != nil {
 		return err
 	}
+	rights, err := o.rightsCells(ctx, p, dir)
+	if err != nil {
+		return err
+	}
 	crowds, err := o.crowdCells(ctx, p, dir)
 	if err != nil {
 		return err
 	}
 	head := []string{"row", "unit", "measured", "compared with", "ratio", "bound"}
-	cells := slices.Concat([][]string{head}, twins, crowds)
+	cells := slices.Concat([][]string{head}, twins, rights, crowds)
 	if o.hasBaseline() && o.selectsRow(unlistedRow) {
 		cell, err := o.unlistedCell(ctx, programs, dir)
 		if err != nil {
