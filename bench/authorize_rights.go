@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,9 +11,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-
-	"github.com/trellismq/trellis/core/account/jsrights"
-	"github.com/trellismq/trellis/sdk/auth"
 )
 
 const (
@@ -23,8 +19,18 @@ const (
 	priceKeys, pricesInFlight = 1000, 256
 
 	// rightsScript gives the user "listed" the subjects that follow from the right of any other user.
-	rightsScript = `export default ({ user }) => user === "listed"
-  ? { user, account: "STREAMS", publish: %s, subscribe: "_INBOX.>" }
+	rightsScript = `const publish = [
+  "$KV.prices.>", "$JS.FC.KV_prices.*.*", "$JS.FC.*.*.KV_prices.*.*",
+  "$JS.ACK.KV_prices.*.*.*.*.*.*", "$JS.ACK.*.*.KV_prices.*.*.*.*.*.>",
+  ...[
+    "INFO", "STREAM.NAMES", "STREAM.INFO.KV_prices", "STREAM.MSG.GET.KV_prices", "STREAM.PURGE.KV_prices",
+    "DIRECT.GET.KV_prices", "DIRECT.GET.KV_prices.>",
+    "CONSUMER.CREATE.KV_prices", "CONSUMER.CREATE.KV_prices.*", "CONSUMER.CREATE.KV_prices.*.>",
+    "CONSUMER.INFO.KV_prices.*", "CONSUMER.MSG.NEXT.KV_prices.*", "CONSUMER.DELETE.KV_prices.*",
+  ].map((operation) => "$JS.API." + operation),
+];
+export default ({ user }) => user === "listed"
+  ? { user, account: "STREAMS", publish, subscribe: "_INBOX.>" }
   : { user, account: "STREAMS", kv: { prices: "write" } };`
 )
 
@@ -63,13 +69,8 @@ func (o options) rightsCells(ctx context.Context, p program, dir string) (cells 
 
 // startWithPrices starts a server with rightsScript and the bucket prices.
 func startWithPrices(ctx context.Context, p program, dir string) (*server, error) {
-	right := auth.Right{Kind: auth.KV, Name: "prices", Access: auth.Write}
-	subjects, err := json.Marshal(jsrights.New([]auth.Right{right}, auth.Holder{}).Patterns())
-	if err != nil {
-		return nil, err
-	}
 	script := filepath.Join(dir, "rights.js")
-	if err := os.WriteFile(script, fmt.Appendf(nil, rightsScript, subjects), 0o600); err != nil {
+	if err := os.WriteFile(script, []byte(rightsScript), 0o600); err != nil {
 		return nil, err
 	}
 	p.streams = interval.of(p.name)
