@@ -194,9 +194,14 @@ func (s *moduleService) logSettings(o *config.Options, settings *Settings) {
 	}
 	s.Logger.Noticef("  API Level:       %d", api.Level)
 	s.Logger.Noticef("-------------------------------------------")
-	if o.JetStream.SyncsSeldom() {
+	switch {
+	case !o.JetStream.SyncsSeldom():
+	case s.Stores().NameOf(store.Default) == store.Implicit:
 		s.Logger.Warnf("Streams are synced to disk only every %v: a power failure can lose acknowledged messages",
 			o.JetStream.Sync.Interval)
+	default:
+		s.Logger.Warnf("jetstream.sync_interval does not apply to the stores of the storage block. " +
+			"To sync one less often, give it sync: interval")
 	}
 }
 

@@ -135,3 +135,10 @@ func TestSyncInterval(t *testing.T) {
 	c.create("S", "")
 	c.stored("S", "x")
 }
+
+func TestSyncIntervalIsNotClaimedForAStoreOfTheStorageBlock(t *testing.T) {
+	distant.NeedsFiles(t)
+	t.Parallel()
+	s, _ := start(t, "jetstream { store_dir: data, sync_interval: 30s }\nstorage { main { driver: file, dir: main } }")
+	s.WaitForAt("WRN", "jetstream.sync_interval does not apply to the stores of the storage block")
+}
