@@ -55,7 +55,8 @@ func (o options) rightsCells(ctx context.Context, p program, dir string) (cells 
 			continue
 		}
 		rates := make(map[string][]float64)
-		for _, user := range slices.Repeat([]string{"listed", "holder"}, o.rounds) {
+		// Each user goes first in every other round.
+		for _, user := range slices.Repeat([]string{"listed", "holder", "holder", "listed"}, o.rounds)[:2*o.rounds] {
 			rate, err := o.requestRate(s.addr, user, numbered(row.subjects, priceKeys), make([]byte, row.size))
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w\n%s", row.name, err, s.logTail())
