@@ -22,7 +22,7 @@ func (tr *tracer) traceHop(d *destination, m *Message) *Message {
 	case supported:
 		event.Hop = t.NextHop()
 		next = new(m.withHeader(msgtrace.HopHeader, event.Hop))
-		if link := target.leafLink(); link != nil && t.OnlyChanges() {
+		if link := target.leafLink(); link != nil && t.RespondsToInbox() {
 			link.Gate.SendingTrace(header.Get(m.Header(), msgtrace.DestHeader))
 		}
 	case t.Only:

@@ -146,7 +146,7 @@ func (tr *tracer) continueTrace(t *msgtrace.Trace, h msgtrace.Headers, published
 		t.Destination = rule.Destination
 	} else if t.Destination == msgtrace.Disabled {
 		return nil, true
-	} else if !subject.ValidPublish(t.Destination) || !tr.leafMayTrace(t) {
+	} else if !subject.ValidPublish(t.Destination) || !tr.leafMayTrace(t, published) {
 		return nil, !t.Only
 	}
 	t.Ingress(tr.from.peer.peerEndpoint(), published)

@@ -52,7 +52,8 @@ func (dl *deliverer) offerTraced(d *destination, m *Message) offerResult {
 
 // offerServiceTraced is offerTraced for a stream. allowed says whether the trace may continue into its account.
 func (dl *deliverer) offerServiceTraced(d *destination, m *Message, allowed bool) bool {
-	if allowed {
+	isHidden := dl.tracer.current.OnlyChanges() && d.sub.account.name != dl.tracer.current.Account
+	if allowed && !isHidden {
 		if event := d.sub.target.service.Trace(d.sub.key, d.view(m, new(Message))); event != nil {
 			dl.tracer.current.Stream(event)
 			dl.tracer.traceIngest(d.sub.account, d.view(m, new(Message)))
@@ -102,7 +103,7 @@ func (im *importer) forwardTraced(r *serviceRoute, e *matchEntry, m *Message) bo
 	exporter := r.service.exporter
 	im.tracer.current.ServiceImport(exporter.name, m.Subject, e.subject)
 	switch allowed := r.service.Export.AllowTrace; {
-	case im.tracer.current.Only && !allowed:
+	case im.tracer.current.Only && !allowed, im.tracer.current.OnlyChanges():
 		return false
 	case im.tracer.current.Only:
 		next := *m

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/delivery/msgtrace"
+	"github.com/trellismq/trellis/core/delivery/replypath"
+	"github.com/trellismq/trellis/internal/base/header"
 )
 
 // A part of the server that acts for a user, such as the console, may need to know whether transforms would change a
@@ -34,13 +36,14 @@ func (tr *tracer) isPermitted(h msgtrace.Headers) bool {
 
 // leafMayTrace reports whether a leaf node connection may have the events of a trace sent to its destination.
 //
-// The events of a trace of changes are responses, like a stream's acknowledgement: they travel to the other side, so it
-// needs the right to receive them, and not to publish them. As they quote the hop, that must be no text of its choice.
-func (tr *tracer) leafMayTrace(t *msgtrace.Trace) bool {
+// The events of a trace of changes are responses, like a stream's acknowledgement. So the other side needs only the
+// rights to publish the message, and to receive on an inbox. As they quote the hop, that must be no text of its choice.
+func (tr *tracer) leafMayTrace(t *msgtrace.Trace, published []byte) bool {
 	gate, destination := tr.from.leaf.Gate, []byte(t.Destination)
 	if gate.MayReceive(destination) {
 		return true
 	}
 	isPlainHop := strings.Trim(t.Hop, "0123456789.") == ""
-	return t.OnlyChanges() && isPlainHop && !isCommand(destination) && gate.MaySend(destination, "")
+	needsNoPermission := header.HasPrefix(published, replypath.ImportPrefix, "$JS.ACK.")
+	return t.RespondsToInbox() && isPlainHop && !needsNoPermission && gate.MaySend(destination, "")
 }

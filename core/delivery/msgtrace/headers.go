@@ -16,8 +16,8 @@ const (
 	OnlyHeader   = "Nats-Trace-Only"
 	// ChangesHeader asks whether transforms would change a message that is only traced. Such a trace of changes also
 	// runs the ingest transforms. It skips the transforms that keep subject and payload, if their calls have effects.
-	// Since those may be guards, and a sender may lack the right to other traces, it shows only transforms and streams.
-	// Of the message's header, its events quote only the hop.
+	// Since those may be guards, and a sender may lack the right to other traces, it shows only the transforms and
+	// streams of its own account, and each subject as its [Digest]. Of the message's header, it quotes only the hop.
 	ChangesHeader = "Nats-Trace-Changes"
 	acceptHeader  = "Accept-Encoding"
 )

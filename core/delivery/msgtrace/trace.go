@@ -1,8 +1,11 @@
 package msgtrace
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -29,6 +32,26 @@ func New(account string, h Headers, size int, now func() time.Time) *Trace {
 
 // OnlyChanges reports whether the message is only traced, and has [ChangesHeader].
 func (t *Trace) OnlyChanges() bool { return t.Only && t.request.Header.OnlyChanges() }
+
+// RespondsToInbox reports whether it is a trace of changes whose destination is an inbox. Its events may then go where
+// a response may, since neither streams nor services listen there.
+func (t *Trace) RespondsToInbox() bool {
+	return t.OnlyChanges() && strings.HasPrefix(t.Destination, "_INBOX")
+}
+
+// Digest returns what a trace of changes shows in place of a subject. Its sender can tell only whether it is the same.
+func Digest(subject string) string {
+	sum := sha256.Sum256([]byte(subject))
+	return hex.EncodeToString(sum[:16])
+}
+
+// shown returns a subject as the trace shows it.
+func (t *Trace) shown(subject string) string {
+	if t.OnlyChanges() && subject != "" {
+		return Digest(subject)
+	}
+	return subject
+}
 
 // Len returns the number of events.
 func (t *Trace) Len() int { return len(t.events) }
@@ -92,7 +115,11 @@ type ingress struct {
 
 // Ingress records the publisher and the subject. It must be the first event.
 func (t *Trace) Ingress(from Endpoint, subject []byte) {
-	t.events = append(t.events, &ingress{step: t.step("in"), Endpoint: from, Account: t.Account, Subject: string(subject)})
+	if t.OnlyChanges() {
+		from.Name = ""
+	}
+	event := &ingress{step: t.step("in"), Endpoint: from, Account: t.Account, Subject: t.shown(string(subject))}
+	t.events = append(t.events, event)
 }
 
 // Refuse records why the message was not admitted. It does nothing on a nil Trace.
@@ -169,8 +196,10 @@ type Stream struct {
 
 // Stream records that the message reaches a stream.
 func (t *Trace) Stream(s *Stream) {
+	event := *s
+	event.Subject = t.shown(s.Subject)
 	t.events = append(t.events, struct {
 		step
 		*Stream
-	}{t.step("js"), s})
+	}{t.step("js"), &event})
 }

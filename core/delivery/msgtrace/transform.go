@@ -53,6 +53,11 @@ func (t *Trace) Transformed(tr Transform) { t.InsertTransformed(t.Len(), tr) }
 // InsertTransformed is Transformed for an event that belongs before the one with an index.
 func (t *Trace) InsertTransformed(index int, tr Transform) {
 	tr.Reason = printable.Line(tr.Reason[:min(len(tr.Reason), maxReason)])
+	tr.Subject = t.shown(tr.Subject)
+	tr.Input = t.shown(tr.Input)
+	if t.OnlyChanges() {
+		tr.PublishedOn = nil
+	}
 	name := "transform " + tr.Name + " on " + tr.Hook + ": " + tr.Verdict
 	if tr.Publications > 0 {
 		name += ", publishes " + strconv.Itoa(tr.Publications)

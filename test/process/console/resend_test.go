@@ -235,7 +235,7 @@ func TestResendCrossesALeafNodeConnectionThatMayNotPublishToTheInbox(t *testing.
 
 func TestTraceOfChangesGivesALeafNodeOnlyAResponse(t *testing.T) {
 	t.Parallel()
-	hub, edge := restrictedLeaf(t, `publish: "s.>", subscribe: {deny: "hidden"}`, "")
+	hub, edge := restrictedLeaf(t, `publish: "s.>", subscribe: {deny: "_INBOX.hidden"}`, "")
 	addStream(t, hub.client("app"), "S", `"subjects": ["s.*"]`)
 	listener := hub.client("app")
 	events := natsgo.Subscribe(t, listener, ">")
@@ -243,23 +243,24 @@ func TestTraceOfChangesGivesALeafNodeOnlyAResponse(t *testing.T) {
 	nc := edge.client("app")
 	insist(t, nc, "s.a", "")
 	trace := func(destination, changes string) {
-		m := &nats.Msg{Subject: "s.a", Header: nats.Header{
+		m := &nats.Msg{Subject: "s.smuggled", Header: nats.Header{
 			"Nats-Trace-Dest": {destination}, "Nats-Trace-Only": {"true"}, "Nats-Trace-Changes": {changes},
 			"Note": {"smuggled"},
 		}}
 		must(t, nc.PublishMsg(m))
 	}
-	trace("ordinary", "")
-	trace("hidden", "true")
+	trace("_INBOX.ordinary", "")
+	trace("_INBOX.hidden", "true")
+	trace("orders.new", "true")
 	trace("$JS.API.STREAM.DELETE.S", "true")
-	trace("answer", "true")
+	trace("_INBOX.answer", "true")
 	for {
 		m, err := events.NextMsg(server.Patience)
 		must(t, err)
 		if !strings.Contains(string(m.Data), `"events"`) {
 			continue
 		}
-		equal(t, "subject of the first event", m.Subject, "answer")
+		equal(t, "subject of the first event", m.Subject, "_INBOX.answer")
 		equal(t, "has the leaf node's text", strings.Contains(string(m.Data), "smuggled"), false)
 		return
 	}

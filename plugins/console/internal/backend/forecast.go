@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/core/delivery/msgtrace"
 )
 
 // traceStep has the members of a trace's step that a forecast needs.
@@ -46,6 +48,7 @@ func forecast(r *request, m *nats.Msg, stream string) (arrival traceStep, _ erro
 	var branch string // the stream that the ingest steps belong to
 	isSplit := false
 	for _, step := range way {
+		step.restoreSubject(m.Subject)
 		if step.Type == "js" {
 			branch = step.Stream
 		}
@@ -105,6 +108,17 @@ func (d *traceDocument) stepsAt(hop string) []traceStep {
 	return steps
 }
 
+// restoreSubject replaces the digests that stand for the message's own subject.
+func (s *traceStep) restoreSubject(subject string) {
+	digest := msgtrace.Digest(subject)
+	if s.Subject == digest {
+		s.Subject = subject
+	}
+	if s.Input == digest {
+		s.Input = subject
+	}
+}
+
 func (s *traceStep) checkUnchanged() error {
 	switch {
 	case s.Type == "in" && s.Error != "":
@@ -130,7 +144,7 @@ func (s *traceStep) checkArrival(subject, stream string) error {
 	case s.Error != "":
 		return failure(http.StatusConflict, "stream %s would refuse it: %s", stream, s.Error)
 	case s.Subject != subject:
-		return failure(http.StatusConflict, "stream %s would store it under the subject %q", stream, s.Subject)
+		return failure(http.StatusConflict, "stream %s would store it under another subject", stream)
 	}
 	return nil
 }
