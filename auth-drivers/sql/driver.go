@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -142,10 +143,14 @@ func (a *authenticator) Probe(ctx context.Context, _ bool) error {
 		}
 		return errors.Join(rows.Close(), rows.Err())
 	})
-	if err != nil {
-		return backend.Redact(err, new(auth.Attempt))
+	if err == nil {
+		return nil
 	}
-	return nil
+	redacted := backend.Redact(err, new(auth.Attempt))
+	if _, isNetwork := errors.AsType[net.Error](err); !isNetwork && a.file == "" {
+		return errors.New(redacted.Error()) // the database has answered, such as to a wrong password
+	}
+	return redacted
 }
 
 func (a *authenticator) fetch(ctx context.Context, arguments []any) (found row, hashed bool, err error) {

@@ -134,6 +134,9 @@ func (a *Authentication) generationFor(ctx context.Context, current *chain, p pl
 	if err != nil {
 		return nil, err
 	}
+	if unchanged != nil {
+		g.inheritOutages(unchanged)
+	}
 	g.slots = current.callSlots(&p)
 	g.formerNames = current.formerNames(&p)
 	g.editedUsers = current.editedUsers(&p, g.number)

@@ -46,6 +46,6 @@
 //
 // The failures of a plugin that is down end with its return. The backend of a compiled-in driver is probed during an
 // outage. The host sends no login of its own, because a backend may count that. So a probe can show that a backend is
-// unreachable, and that it no longer is, but not that one which has answered with errors works again. A minute after
+// unreachable, and that it no longer is, but not that it works again. After such a success, or three minutes after
 // the latest failure of a login or a probe, the state is unknown until the next verdict.
 package host

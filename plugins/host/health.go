@@ -22,8 +22,8 @@ type Outage struct {
 	Cause string
 	// Confirmed is false if the failures are old, or if one client can have caused them under several names.
 	Confirmed bool
-	// Until is the time of the latest failure, if only its age keeps the outage from being confirmed. Otherwise it is
-	// zero.
+	// Until is the time of the latest failure, if only its age or a later probe keeps the outage from being confirmed.
+	// Otherwise it is zero.
 	Until time.Time
 	// Authorizing is set if the failures are those of decisions on subjects, and not of logins.
 	Authorizing bool
@@ -52,6 +52,28 @@ func (a *Authentication) Outages() (all []Outage) {
 		}
 	}
 	return all
+}
+
+// LoginTimes calls report for each authenticator of the current chain. failed is its latest failure since its last
+// verdict, and recovered the latest verdict that has ended failures. Either may be zero. Internal use: only the server
+// needs it.
+func (a *Authentication) LoginTimes(report func(name string, failed, recovered time.Time)) {
+	c := a.current.Load()
+	if c == nil {
+		return
+	}
+	for _, g := range c.links {
+		g.health.mu.Lock()
+		failed, recovered := g.health.failures.last, g.health.recovered
+		g.health.mu.Unlock()
+		report(g.name, failed, recovered)
+	}
+}
+
+// inheritOutages continues those of a generation with the same settings.
+func (g *generation) inheritOutages(former *generation) {
+	g.probes.follow(g.health.inherit(&former.health.failureRecord))
+	g.probes.follow(g.questionHealth.inherit(&former.questionHealth.failureRecord))
 }
 
 // outage returns the link's first confirmed outage, or else its first one.
@@ -104,8 +126,9 @@ func (a *Authentication) Degradations(report func(name, summary, advice string))
 const (
 	// several is the number of users, or of addresses, from which failures are taken to have a common cause.
 	several = 2
-	// outageMemory is how long after the last failure an outage is taken to go on. Then its state is unknown.
-	outageMemory = time.Minute
+	// outageMemory is how long after the last failure an outage is taken to go on. Then its state is unknown. It
+	// outlasts the two minutes of the alert TrellisDependencyDown, which must fire also if logins are rare.
+	outageMemory = 3 * time.Minute
 )
 
 // failureRecord has the failures of a link's logins, or of its questions. It is safe for concurrent use.
@@ -114,11 +137,25 @@ type failureRecord struct {
 	failures failureSeries
 }
 
+// inherit copies the failures of another record, and returns the latest one, or nil.
+func (h *failureRecord) inherit(former *failureRecord) error {
+	former.mu.Lock()
+	f := former.failures
+	f.users = slices.Clone(f.users)
+	f.addresses = slices.Clone(f.addresses)
+	former.mu.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.failures = f
+	return f.cause
+}
+
 // linkHealth tells an outage of a link from the failures that a client's input causes. It is safe for concurrent use.
 type linkHealth struct {
 	failureRecord
 	accepted    [1024]uint64 // fingerprints of recently accepted attempts, by their remainder; guarded by mu
 	hasAnswered bool         // guarded by mu
+	recovered   time.Time    // of the latest verdict that has ended failures; guarded by mu
 }
 
 // failureSeries describes the failures since the last verdict.
@@ -127,6 +164,8 @@ type failureSeries struct {
 	cause       error // of the latest failure
 	// blameless is set if the input of an attempt cannot be the cause.
 	blameless bool
+	// reached is set if a probe has reached a backend that the latest failure could not.
+	reached   bool
 	users     []uint64 // fingerprints; at most several
 	addresses []netip.Addr
 }
@@ -158,6 +197,9 @@ func (h *linkHealth) record(attempt *auth.Attempt, res result, now func() time.T
 		h.failures.blameless = h.failures.blameless || *slot == input
 		return
 	}
+	if h.failures.cause != nil {
+		h.recovered = now()
+	}
 	h.failures = failureSeries{}
 	h.hasAnswered = true
 	if res.verdict.Outcome == auth.Accept {
@@ -182,7 +224,17 @@ func (f *failureSeries) add(attempt *auth.Attempt, err error, now time.Time) {
 func (f *failureSeries) extend(err error, now time.Time) {
 	f.last = now
 	f.cause = err
+	f.reached = false
 	f.blameless = f.blameless || outage.IsUnreachable(err) || outage.IsUnavailable(err)
+}
+
+// judge returns o with the certainty that the failures still give, if they have a general cause.
+func (f *failureSeries) judge(o Outage, now time.Time) Outage {
+	if f.reached { // only a verdict shows that it also works
+		o.Until = f.last
+		return o
+	}
+	return o.seenAt(f.last, now)
 }
 
 func addUpToSeveral[T comparable](set []T, item T) []T {
@@ -201,7 +253,7 @@ func (h *linkHealth) outage(now time.Time) (_ Outage, failing bool) {
 	}
 	o := Outage{Since: f.first, Cause: f.cause.Error()}
 	if isGeneral := f.blameless || len(f.addresses) == several || !h.hasAnswered; isGeneral {
-		return o.seenAt(f.last, now), true
+		return f.judge(o, now), true
 	}
 	return o, true
 }
@@ -231,7 +283,7 @@ func (h *questionHealth) outage(now time.Time) (_ Outage, failing bool) {
 	o := Outage{Since: f.first, Cause: f.cause.Error(), Authorizing: true}
 	hasRetryFailed := f.last.Sub(f.first) >= time.Second
 	if isGeneral := f.blameless || len(f.users) == several || hasRetryFailed; isGeneral {
-		return o.seenAt(f.last, now), true
+		return f.judge(o, now), true
 	}
 	return o, now.Sub(f.last) < outageMemory
 }

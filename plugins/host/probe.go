@@ -79,8 +79,8 @@ func (p *probes) stop() {
 	p.running.Wait()
 }
 
-// probe tries the backend of an outage, and records and returns the result. A success ends the outage only if the
-// latest failure was one to reach the backend. One that has answered with errors may well do so still.
+// probe tries the backend of an outage, and records the result. It returns an error if that is still unreachable. A
+// success counts only if the latest failure was one to reach it. One that has answered with errors may do so still.
 func (h *failureRecord) probe(ctx context.Context, driver prober, o Outage, now func() time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -94,7 +94,10 @@ func (h *failureRecord) probe(ctx context.Context, driver prober, o Outage, now 
 	case outage.IsUnreachable(err):
 		f.extend(err, now())
 	case err == nil && outage.IsUnreachable(f.cause) && !f.last.After(began):
-		*f = failureSeries{}
+		f.reached = true
+	}
+	if !outage.IsUnreachable(err) { // a backend that refuses the server's own login may lock that after further ones
+		return nil
 	}
 	return err
 }

@@ -43,6 +43,7 @@ func (s *doctorService) report(ctx context.Context) doctor.Report {
 	s.addWarnings(ctx, &r)
 	s.addRoutes(&r)
 	s.addMesh(&r)
+	s.addBackends(&r)
 	return r
 }
 

@@ -88,3 +88,20 @@ func (s *doctorService) addMesh(r *doctor.Report) {
 		r.Mesh.Routes = append(r.Mesh.Routes, name)
 	}
 }
+
+// addBackends gives ages in place of times, since the clocks of the servers may differ.
+func (s *doctorService) addBackends(r *doctor.Report) {
+	now := s.Clock.Now()
+	age := func(t time.Time) time.Duration {
+		if t.IsZero() {
+			return 0
+		}
+		return max(now.Sub(t), 1)
+	}
+	r.Backends = make(map[string]doctor.Backend)
+	wiring.Get[wiring.LoginTimes](s.Contract())(func(name string, failed, recovered time.Time) {
+		if !failed.IsZero() || !recovered.IsZero() {
+			r.Backends[name] = doctor.Backend{Failed: age(failed), Recovered: age(recovered)}
+		}
+	})
+}

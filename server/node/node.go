@@ -180,6 +180,7 @@ func New(ctx context.Context, c Config) *Node {
 	module.Provide[wiring.Control](n.host, control{n})
 	module.Provide[wiring.Findings](n.host, n.findings)
 	module.Provide[wiring.PluginConditions](n.host, pluginControl{n}.conditions)
+	module.Provide[wiring.LoginTimes](n.host, pluginControl{n}.loginTimes)
 	module.Provide[wiring.ComponentTransfers](n.host, n.componentTransfers)
 	module.Provide[wiring.Transfers](n.host, n.transfers)
 	if c.Provide != nil {

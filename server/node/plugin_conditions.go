@@ -99,6 +99,11 @@ func (p pluginControl) authenticatorConditions() map[string]dependency {
 	return byName
 }
 
+// loginTimes implements [wiring.LoginTimes].
+func (p pluginControl) loginTimes(report func(name string, failed, recovered time.Time)) {
+	p.auth.LoginTimes(report)
+}
+
 func outageCondition(o host.Outage) diagnosis.Condition {
 	since := o.Since.UTC().Format(time.RFC3339)
 	summary := "has failed on every login since " + since

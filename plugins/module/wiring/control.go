@@ -144,3 +144,7 @@ type PluginCondition struct {
 
 // Callers is the kind under which the network holds the remote clients of modules, which are refused meanwhile.
 const Callers = "caller"
+
+// LoginTimes calls report for each authenticator, with the times of its latest failure since its last verdict, and of
+// the latest verdict that has ended failures. Either may be zero. The core provides it.
+type LoginTimes func(report func(name string, failed, recovered time.Time))

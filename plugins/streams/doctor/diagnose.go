@@ -52,6 +52,7 @@ func Diagnose(e Evidence) Result {
 	}
 	findings = append(findings, e.routeRefusals()...)
 	e.putRefusalsFirst(findings)
+	e.endMendedOutages(findings)
 	findings = slices.Concat(findings, e.missingRoutes(), e.differingSections(), e.uncheckedServers())
 	shareReplicasRemedy(findings)
 	for i := range findings {

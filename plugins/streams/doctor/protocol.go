@@ -116,6 +116,8 @@ type Report struct {
 	// Mesh is nil without a cluster block. ChecksWarnings is false while the server starts.
 	Mesh           *Mesh `json:"mesh,omitempty"`
 	ChecksWarnings bool  `json:"checks_warnings,omitempty"`
+	// Backends has the authenticators that have failed at some time, by name.
+	Backends map[string]Backend `json:"backends,omitempty"`
 }
 
 // Cluster is one server's view of its JetStream cluster.

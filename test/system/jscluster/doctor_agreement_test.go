@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/kit/testdb"
@@ -65,6 +68,44 @@ func TestDoctorNamesTheSectionsInWhichServersDiffer(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOutageOfABackendEndsWithALoginOnAnyServer(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startAlertSite(t, 3, func(s *alertSite) {
+			url := s.serveHTTP()
+			for _, server := range s.Servers {
+				const chain = "\nauth: [{driver: userpass}, {driver: http, config: {url: %q}}]"
+				server.Settings.Config += fmt.Sprintf(chain, url)
+			}
+		})
+		logIn := func(server int) {
+			time.Sleep(time.Second)
+			user := nats.UserInfo(fmt.Sprint("u", time.Now().UnixNano()), "secret")
+			if nc, err := vnet.Connect(s.Servers[server].URL(), user, s.Servers[server].Dialer()); err == nil {
+				nc.Close()
+			}
+		}
+		expect := func(failing int) {
+			t.Helper()
+			if r := s.diagnose(); r.count("has failed on every login") != failing || r.OK != (failing == 0) {
+				t.Fatalf("want %d failing, but doctor says %q", failing, r.texts())
+			}
+		}
+		mend := stopService(s)
+		for _, server := range []int{0, 0, 1, 1, 2, 2} {
+			logIn(server)
+		}
+		expect(3)
+		mend()
+		logIn(1)
+		expect(0)
+		stopService(s)
+		logIn(2)
+		if r := s.diagnose(); r.OK {
+			t.Errorf("after a later failure, doctor says %q", r.texts())
+		}
+	})
 }
 
 func TestStandbyWithAWrongLoginIsReported(t *testing.T) {

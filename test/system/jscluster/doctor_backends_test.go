@@ -98,6 +98,12 @@ func TestOutageOfABackendThatAcceptsNoConnectionsIsFollowedWithoutLogins(t *test
 		b.expect("down", "down", "up")
 		time.Sleep(11 * time.Minute)
 		b.expect("down", "down", "up")
+		for _, server := range b.Servers {
+			server.Settings.Config += "\nmax_connections: 1000"
+			server.Reload()
+		}
+		time.Sleep(11 * time.Minute)
+		b.expect("down", "down", "up")
 
 		listener, err := vnet.Local().Listen(t.Context(), "tcp", address)
 		check(t, err)
@@ -107,7 +113,7 @@ func TestOutageOfABackendThatAcceptsNoConnectionsIsFollowedWithoutLogins(t *test
 		go service.Serve(listener)
 		defer service.Close()
 		time.Sleep(15 * time.Second)
-		b.expect("up", "up", "up")
+		b.expect("unknown", "unknown", "up") // it may still fail every login
 	})
 }
 
@@ -116,16 +122,17 @@ func TestOutageThatOnlyALoginShowsBecomesUnknown(t *testing.T) {
 		b := startBackendSite(t, (*alertSite).serveHTTP)
 		mend := stopService(b.alertSite)
 		b.logInOn(0, 1, 2)
-		time.Sleep(30 * time.Second) // the service accepts connections all the while
+		time.Sleep(150 * time.Second) // the alert fires, although the service accepts connections all the while
 		b.expect("down", "down", "down")
+		time.Sleep(time.Minute)
+		b.expect("unknown", "unknown", "unknown")
 		mend()
 		b.logInOn(1)
-		b.expect("down", "up", "down")
-		time.Sleep(time.Minute)
-		b.expect("unknown", "up", "unknown")
-		time.Sleep(11 * time.Minute)
-		b.logInOn(0)
-		b.expect("up", "up", "unknown")
+		time.Sleep(time.Second)
+		if r := b.diagnose(); r.count("unknown state") > 0 || b.stateInMetric(1) != "up" {
+			t.Errorf("after a login on one server, doctor says %q", r.texts())
+		}
+		b.logInOn(0, 2)
 		stopService(b.alertSite)
 		b.logInOn(2)
 		b.expect("up", "up", "down")
