@@ -72,6 +72,9 @@ func (a *Authentication) LoginTimes(report func(name string, failed, recovered t
 
 // inheritOutages continues those of a generation with the same settings.
 func (g *generation) inheritOutages(former *generation) {
+	former.health.mu.Lock()
+	g.health.recovered = former.health.recovered // no login uses g yet
+	former.health.mu.Unlock()
 	g.probes.follow(g.health.inherit(&former.health.failureRecord))
 	g.probes.follow(g.questionHealth.inherit(&former.questionHealth.failureRecord))
 }

@@ -129,6 +129,10 @@ func TestOutageThatOnlyALoginShowsBecomesUnknown(t *testing.T) {
 		mend()
 		b.logInOn(1)
 		time.Sleep(time.Second)
+		for _, server := range b.Servers {
+			server.Settings.Config += "\nmax_connections: 1000"
+			server.Reload()
+		}
 		if r := b.diagnose(); r.count("unknown state") > 0 || b.stateInMetric(1) != "up" {
 			t.Errorf("after a login on one server, doctor says %q", r.texts())
 		}
