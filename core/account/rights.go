@@ -31,12 +31,13 @@ func (a *Account) ResolveRights(p *auth.Permissions, user string, id *auth.Ident
 	return &resolved, nil
 }
 
-func (p *Permissions) hasRights() bool { return p != nil && p.rights != nil }
+// HasRights reports whether the user has any right to a stream, a consumer or a bucket.
+func (p *Permissions) HasRights() bool { return p != nil && p.rights != nil }
 
 // JudgeByRights reports whether the rights allow a message on a subject that the deny list does not have. If isComplete
 // is false, they do so only for the subject that MarkByRights returns.
 func (p *Permissions) JudgeByRights(name []byte) (allowed, isComplete bool) {
-	if !p.hasRights() || p.PublishDenied(name) {
+	if !p.HasRights() || p.PublishDenied(name) {
 		return false, false
 	}
 	return p.rights.Judge(subject.View(name))
@@ -65,17 +66,17 @@ func (p *Permissions) ListsAllowSubscription(name, queue string) bool {
 }
 
 func (p *Permissions) allowsAsInbox(filter string) bool {
-	return p.hasRights() && (jsrights.IsOwnInbox(filter) || jsrights.IsShortFilter(filter))
+	return p.HasRights() && (jsrights.IsOwnInbox(filter) || jsrights.IsShortFilter(filter))
 }
 
 // IsShortInbox reports whether a subscription is allowed only as a short inbox, so that HidesFromShortInbox applies.
 func (p *Permissions) IsShortInbox(filter, queue string) bool {
-	return p.hasRights() && jsrights.IsShortFilter(filter) && !p.subscribe.allows(filter, queue)
+	return p.HasRights() && jsrights.IsShortFilter(filter) && !p.subscribe.allows(filter, queue)
 }
 
 // HidesFromShortInbox reports whether a message that matches an allowed subscription may be another client's reply.
 func (p *Permissions) HidesFromShortInbox(filter, queue string, name []byte) bool {
 	text := subject.View(name)
-	return p.hasRights() && jsrights.IsBelowInbox(text) && !jsrights.IsShortInbox(text) &&
+	return p.HasRights() && jsrights.IsBelowInbox(text) && !jsrights.IsShortInbox(text) &&
 		p.IsShortInbox(filter, queue)
 }

@@ -156,7 +156,11 @@ func protectionsIn(v *option.Value, at location) (all []string) {
 		all = []string{at.child("allow").String()}
 	case at.holdsRights(): // they imply both allow lists
 		block := strings.TrimSuffix(at.String(), name)
-		return []string{block + "publish.allow", block + "subscribe.allow"}
+		all = []string{block + "publish.allow", block + "subscribe.allow"}
+		for _, right := range v.Fields {
+			all = append(all, fmt.Sprintf("the right to %q in %s", right.Key, at))
+		}
+		return all
 	case slices.Contains(protectingOptions, name):
 		all = []string{at.String()}
 	}

@@ -28,6 +28,8 @@ func (d *Dispatcher) IsClosedSubject(account string, name []byte) bool {
 // isClosed reports whether the entry's subject is closed to its source in the account a.
 func (eb *entryBuilder) isClosed(e *matchEntry, a *Account) bool {
 	switch {
+	case e.hasMark:
+		return eb.isForgedMark(e)
 	case !eb.batch.generation.rulesOf(a).closes(e.subject):
 		return false
 	case e.scope != nil: // it comes from another account

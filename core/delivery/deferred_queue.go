@@ -56,6 +56,7 @@ func newDeferredQueue(owner *profile) *deferredQueue {
 	})
 	t.source.SetEcho(owner.echo)
 	t.source.Bind(owner.account, nil)
+	t.source.publishCheck.isScreened = true
 	return t
 }
 

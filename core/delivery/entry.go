@@ -61,6 +61,7 @@ type matchEntry struct {
 	hasOwnMember   bool // the source is a queue member that has turned echo off, and peers are among the destinations
 	decidable      bool // it is denied unless an authorizer says yes
 	byRight        bool // only the user's rights allow it; see stream_rights.go
+	hasMark        bool // the subject has the mark of a right; see stream_rights_marks.go
 
 	subject []byte
 	scope   *importScope // nil in the source's own account

@@ -42,6 +42,9 @@ func (eb *entryBuilder) build(e *matchEntry, name []byte) {
 	e.decidable = false
 	e.byRight = false
 	e.delegation = eb.publishCheck.delegationOn(name)
+	if e.hasMark && e.delegation == noDelegation {
+		e.delegation = usesRight
+	}
 	e.gated = eb.from.isPeer() && !eb.from.peer.peer.mayReceive(name)
 	if e.denied || e.gated {
 		eb.applyRights(e)
@@ -71,6 +74,7 @@ func (eb *entryBuilder) reset(e *matchEntry, a *Account, name []byte) {
 	e.flushCounts()
 	e.policy, e.stamp = eb.batch.policy, listOf(a.interest).Stamp(name)
 	e.subject = append(e.subject[:0], name...)
+	e.hasMark = isMarked(e.subject)
 }
 
 // rebuild computes the entry again for its subject.
@@ -157,7 +161,7 @@ func (eb *entryBuilder) reaches(e *matchEntry, sub *Subscription) bool {
 	if IsReaderSubject(e.subject) && !eb.from.carriesReaderTraffic(sub) {
 		return false
 	}
-	if eb.importsToClosed(e, sub) {
+	if eb.importsToClosed(e, sub) || importsMark(e, sub) {
 		return false
 	}
 	if sub.target.peer != nil {

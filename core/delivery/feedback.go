@@ -56,6 +56,13 @@ func (fb *feedback) reportRefusedCommand(account string, name []byte) {
 // reportClosed counts and logs a message on the closed subject of e.
 func (fb *feedback) reportClosed(e *matchEntry) {
 	a := e.account(fb.from)
+	if e.hasMark {
+		fb.from.dispatcher.drops.Report(drops.Command, 1, fb.from.id(), func() string {
+			return fmt.Sprintf("%.256q in account %q: only a server that knows rights to streams may mark a "+
+				"consumer's name, or pass a mark on", e.subject, a.name)
+		})
+		return
+	}
 	if !fb.from.isLeaf() || e.scope != nil {
 		fb.from.dispatcher.drops.Report(drops.Command, 1, fb.from.id(), func() string {
 			return fmt.Sprintf("%.256q in account %q: with client_events, only the server publishes there",

@@ -50,6 +50,11 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		m.Subject, queues = m.Subject[replypath.PrefixLen:], everyQueue
 	}
 	e := s.matcher.lookup(m.Subject)
+	if e.hasMark && !s.from.peer.peer.RightMarks {
+		s.feedback.reportClosed(e)
+		s.feedback.reportRefusal()
+		return netio.More
+	}
 	if e.byRight {
 		e = p.leafInput.markFromLeaf(&s.publishCheck, e, m)
 	}

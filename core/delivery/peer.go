@@ -27,6 +27,7 @@ type Peer struct {
 	Reroutes       bool         // it exchanges frames with a [peerproto.Trail]
 	ClientEvents   bool         // it can keep its clients from publishing client events
 	ScreensMarks   bool         // it is a leaf node that keeps its clients from marking messages as publications
+	RightMarks     bool         // it passes on only those marks of package jsrights that servers have written
 	IsLastRelease  bool         // Until 0.14. It is a route to a server of 0.12.
 	JetStream      bool         // it may have streams that this server's stream directory does not list
 	Replicates     atomic.Bool  // it may have streams of this server's cluster
@@ -54,7 +55,9 @@ type Peer struct {
 // maySend reports whether both servers let a message go to the peer. A subscription with wildcards matches subjects
 // that the permissions exclude, so filtering the interest is not enough.
 func (p *Peer) maySend(subject []byte, queue string) bool {
-	return !p.Permissions.Load().DeliveryDenied(subject, queue) && p.Imports.Load().CanPublish(subject)
+	return alsoUnmarked(subject, func(name []byte) bool {
+		return !p.Permissions.Load().DeliveryDenied(name, queue) && p.Imports.Load().CanPublish(name)
+	})
 }
 
 // mayReceive reports whether the peer may send a message.
@@ -62,7 +65,7 @@ func (p *Peer) mayReceive(subject []byte) bool {
 	if p.Leaf != nil {
 		return p.Leaf.Gate.MayReceive(subject)
 	}
-	return p.Permissions.Load().CanPublish(subject)
+	return alsoUnmarked(subject, p.Permissions.Load().CanPublish)
 }
 
 // SetPeer makes the target another server. It must precede the target's subscriptions.

@@ -20,6 +20,7 @@ type publishCheck struct {
 	readerCheck *readerCheck
 
 	permissions *account.Permissions // nil allows everything
+	isScreened  bool                 // the source sends only what another source has let in
 }
 
 // restricted reports whether the source may have permissions.

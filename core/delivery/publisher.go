@@ -65,6 +65,10 @@ func (p *Publisher) Publish(m *Message) netio.Status {
 			return netio.More
 		}
 	}
+	if e.hasMark && !p.source.from.isLeaf() { // the client has written it
+		p.refuseClosed(e)
+		return netio.More
+	}
 	if e.byRight {
 		e = p.markedEntry(e, m)
 	}

@@ -28,6 +28,11 @@ type outcome struct {
 // droppedEntry is the entry for messages that a mapping drops. It must not be changed.
 var droppedEntry matchEntry
 
+// droppingRewrite returns a mapping that drops every message.
+func droppingRewrite() *cachedRewrite {
+	return &cachedRewrite{outcomes: []outcome{{upTo: transform.Whole, verdict: transform.Dropped}}}
+}
+
 // newCachedRewrite caches an answer for the subject of e. The resulting messages continue at publish transform
 // firstStage, which is 0 for a mapping.
 func (eb *entryBuilder) newCachedRewrite(e *matchEntry, answer *transform.Answer, firstStage int) *cachedRewrite {
@@ -98,8 +103,16 @@ func (eb *entryBuilder) findMapping(e *matchEntry, a *Account) {
 	if rules == nil {
 		return
 	}
+	if e.hasMark && evadesMapping(rules, e.subject) {
+		e.mapping = droppingRewrite()
+		return
+	}
 	answer := eb.callMappings(rules, a.name, e.subject)
 	if !isMapping(answer) {
+		return
+	}
+	if addsMark(e.subject, answer) {
+		e.mapping = droppingRewrite()
 		return
 	}
 	refusal := refusalOfMapping(eb.batch.pipeline, a.name, e.subject, answer)
@@ -130,7 +143,7 @@ func refusalOfMapping(p *pipeline.Pipeline, account string, name []byte, answer 
 // refuseMapping makes the entry refuse its messages, in place of mapping them.
 func (eb *entryBuilder) refuseMapping(e *matchEntry, a *Account, refusal *pipeline.Stage) {
 	if e.scope != nil { // no publish transform runs for an imported request, so its sender gets "no responders"
-		e.mapping = &cachedRewrite{outcomes: []outcome{{upTo: transform.Whole, verdict: transform.Dropped}}}
+		e.mapping = droppingRewrite()
 	} else {
 		e.stage = refusal
 		e.rewrite = eb.callStage(e, refusal)

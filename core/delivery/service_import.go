@@ -35,8 +35,9 @@ type serviceRoute struct {
 
 // importScope is the context of a match entry in an account other than the source's.
 type importScope struct {
-	account *Account
-	exports []*exchange.Export // that the request has passed, each at most once
+	account  *Account
+	exports  []*exchange.Export // that the request has passed, each at most once
+	isMarked bool               // the request had the mark of a right before the import
 }
 
 // findServices finds the service imports of a that match the entry's subject.
@@ -63,7 +64,7 @@ func (eb *entryBuilder) findServices(e *matchEntry, a *Account) {
 			e.denied = true
 			return
 		}
-		scope := &importScope{account: service.exporter}
+		scope := &importScope{account: service.exporter, isMarked: e.hasMark}
 		if e.scope != nil {
 			scope.exports = slices.Clone(e.scope.exports)
 		}

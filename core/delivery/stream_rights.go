@@ -36,7 +36,7 @@ func (eb *entryBuilder) applyRights(e *matchEntry) {
 
 // isUsualUseOfRight reports whether a message needs no authorization after all, as a get or a put of a stock client.
 func (e *matchEntry) isUsualUseOfRight(m *Message) bool {
-	return e.delegation == usesRight && !e.denied && !m.schedules &&
+	return e.delegation == usesRight && !e.denied && !e.hasMark && !m.schedules &&
 		(len(m.Reply) == 0 || jsrights.IsReplyInbox(subject.View(m.Reply)))
 }
 

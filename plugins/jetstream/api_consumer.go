@@ -48,7 +48,7 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 			return err
 		}
 	}
-	if err := s.resolveConsumerMetadata(&body.Config); err != nil {
+	if err := s.resolveConsumerMetadata(&body.Config, r.limits.Owner); err != nil {
 		return err
 	}
 	if err := r.checkForwardOfLeaf(s, &body.Config); err != nil {
@@ -81,10 +81,10 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 
 // resolveConsumerMetadata keeps the declared entries in the metadata of a consumer, and checks those that a request
 // adds.
-func (s *stream) resolveConsumerMetadata(c *api.ConsumerConfig) error {
+func (s *stream) resolveConsumerMetadata(c *api.ConsumerConfig, owner string) error {
 	name := cmp.Or(c.Name, c.Durable)
 	var old map[string]string
-	if existing, err := s.consumers.Get(name); err == nil {
+	if existing, err := s.consumers.GetOwned(name, owner); err == nil {
 		old = existing.Config().Metadata
 	}
 	c.Metadata = withDeclaredMetadata(c.Metadata, old)

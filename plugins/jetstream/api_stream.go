@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/plugins/streams/engine"
@@ -145,6 +146,9 @@ func (s *stream) checkConsumerLimits(next *api.StreamConfig) error {
 	}
 	var names []string
 	for _, c := range s.consumers.Visible() {
+		if c.Config().Metadata[metakey.Reader] != "" { // a reader must not keep anyone from changing the stream
+			continue
+		}
 		if config := c.Config(); l.InactiveThreshold > 0 && config.InactiveThreshold > l.InactiveThreshold ||
 			l.MaxAckPending > 0 && config.MaxAckPending > l.MaxAckPending {
 			names = append(names, c.Name())

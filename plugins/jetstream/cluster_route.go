@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/core/account/jsrights"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -43,6 +44,8 @@ type forwardedRequest struct {
 	Body    []byte          `json:"body,omitempty"`
 	Client  *api.ClientInfo `json:"client,omitempty"`
 	Cluster string          `json:"cluster,omitempty"` // of the server that received it
+	// Marked says that a server has written the marks in Subject. Release 0.12 forwards those of its clients.
+	Marked bool `json:"marked,omitempty"`
 	// Internal selects internalEndpoints.
 	Internal bool `json:"internal,omitempty"`
 	// Stream is the stream whose leader is wanted. If it is zero, the meta leader is.
@@ -81,6 +84,7 @@ func (c *cluster) route(r *request, e *endpoint) outcome {
 	}
 	f := &forwardedRequest{
 		Account: r.accountName, Subject: r.subject, Header: r.header, Body: r.body, Cluster: c.clusterName(),
+		Marked: r.limits != jsrights.Limits{},
 	}
 	if e.needsClient {
 		f.Client = r.clientInfo()
@@ -267,10 +271,12 @@ func (c *cluster) execute(ctx context.Context, f *forwardedRequest) forwardedRes
 		return forwardedResponse{Declined: true}
 	}
 	r := &request{
-		Context: ctx, js: c.js, accountName: f.Account, subject: f.Subject,
+		Context: ctx, js: c.js, accountName: f.Account, subject: f.Subject, args: e.args(operation),
 		header: f.Header, body: f.Body, client: f.Client, origin: f.Cluster,
 	}
-	r.readSubject(e, operation)
+	if f.Marked {
+		r.readLimits(e)
+	}
 	if f.Stream != (meta.ID{}) {
 		return c.executeOnStream(r, e, f.Stream)
 	}

@@ -21,8 +21,8 @@ type endpoint struct {
 	secret     bool // the audit advisory leaves out the request
 	systemOnly bool // other accounts get no response
 	ownAccount bool // with systemOnly: the account that the first wildcard names gets one too
-	// obeysLimits is set if the handler checks request.limits. The second wildcard then stands for a consumer.
-	obeysLimits bool
+	// marks are those that the handler checks in request.limits. The second wildcard then stands for a consumer.
+	marks acceptedMarks
 
 	// These apply in a cluster.
 	servedBy    executor
@@ -144,15 +144,15 @@ var endpoints = []endpoint{
 	},
 	{
 		pattern: "CONSUMER.CREATE.*.*", access: writesConsumer, idempotent: true, needsClient: true,
-		obeysLimits: true, handle: typed("consumer_create", (*request).createConsumer),
+		marks: marksOfCreation, handle: typed("consumer_create", (*request).createConsumer),
 	},
 	{
 		pattern: "CONSUMER.CREATE.*.*.>", access: writesConsumer, idempotent: true, needsClient: true,
-		obeysLimits: true, handle: typed("consumer_create", (*request).createConsumer),
+		marks: marksWithName, handle: typed("consumer_create", (*request).createConsumer),
 	},
 	{
 		pattern: "CONSUMER.DURABLE.CREATE.*.*", access: writesConsumer, idempotent: true, needsClient: true,
-		obeysLimits: true, handle: typed("consumer_create", (*request).createDurable),
+		marks: marksWithName, handle: typed("consumer_create", (*request).createDurable),
 	},
 	{
 		pattern: "CONSUMER.NAMES.*", access: readsStream,
@@ -163,7 +163,7 @@ var endpoints = []endpoint{
 		handle: orRecorded("consumer_list", (*request).listConsumers, (*request).listRecordedConsumers),
 	},
 	{
-		pattern: "CONSUMER.INFO.*.*", access: readsConsumer, obeysLimits: true,
+		pattern: "CONSUMER.INFO.*.*", access: readsConsumer, marks: ownersMark,
 		handle: typed("consumer_info", (*request).consumerInfo),
 	},
 	{
@@ -171,7 +171,7 @@ var endpoints = []endpoint{
 		handle: typed("consumer_unacked", (*request).listUnacked),
 	},
 	{
-		pattern: "CONSUMER.DELETE.*.*", access: writesConsumer, obeysLimits: true,
+		pattern: "CONSUMER.DELETE.*.*", access: writesConsumer, marks: ownersMark,
 		handle: typed("consumer_delete", (*request).deleteConsumer),
 	},
 	{

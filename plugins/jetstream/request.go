@@ -73,10 +73,10 @@ func (js *JetStream) handle(m *broker.Message) {
 	duringStart := js.starting.Load() // before the account is looked up
 	r := &request{
 		js: js, accountName: m.Account, account: js.account(m.Account), duringStart: duringStart,
-		connection: m.Connection, subject: name, reply: string(m.Reply),
+		connection: m.Connection, subject: name, reply: string(m.Reply), args: e.args(operation),
 		header: bytes.Clone(m.Header()), body: bytes.Clone(m.Body()),
 	}
-	r.readSubject(e, operation)
+	r.readLimits(e)
 	switch {
 	case js.cluster == nil && e.handle == nil:
 	case js.cluster != nil && r.fromOtherImplementation():

@@ -9,12 +9,35 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
-// readSubject takes the arguments from a request's subject, and the limits of its user's rights. For an endpoint that
-// does not obey those, a mark stays in the consumer's name, so no consumer is found.
-func (r *request) readSubject(e *endpoint, operation string) {
-	r.args = e.args(operation)
-	if e.obeysLimits {
-		r.args[1], r.limits = jsrights.CutLimits(r.args[1])
+// acceptedMarks says which marks of package jsrights an endpoint needs. Any other stays in the consumer's name, which
+// is then invalid.
+type acceptedMarks uint8
+
+const (
+	noMarks         acceptedMarks = iota
+	ownersMark                    // only that of an owner, after a name
+	marksWithName                 // all, after a name
+	marksOfCreation               // all, also in place of a name: the subject then stands for CONSUMER.CREATE.*
+)
+
+func (a acceptedMarks) accepts(name string, l jsrights.Limits) bool {
+	switch a {
+	case ownersMark:
+		return name != "" && l == jsrights.Limits{Owner: l.Owner}
+	case marksWithName:
+		return name != ""
+	case marksOfCreation:
+		return name != "" || !l.Named
+	}
+	return false
+}
+
+// readLimits moves the marks of a request from its consumer's name to its limits. A server must have written them.
+func (r *request) readLimits(e *endpoint) {
+	name, limits := jsrights.CutLimits(r.arg(1))
+	if limits != (jsrights.Limits{}) && e.marks.accepts(name, limits) {
+		r.args[1] = name
+		r.limits = limits
 	}
 }
 

@@ -71,7 +71,7 @@ const doorScript = "../../sdk/guest/typescript/door.ts"
 func TestAuthScriptConforms(t *testing.T) {
 	ann := &auth.Identity{User: "ann", Key: "ann", Renamed: true, Account: "APP", Permissions: &auth.Permissions{
 		Publish:   auth.Subjects{Allow: []string{"users.ann.>"}},
-		Subscribe: auth.Subjects{Allow: []string{"_INBOX.ann.>"}},
+		Subscribe: auth.Subjects{Allow: []string{"_INBOX.user-ann.>"}},
 	}}
 	authtest.Run(t, authtest.Suite{
 		Driver: withKeys{loadAuth(t, doorScript, `{"limits": {"timeout": "1m"}}`).Auth}, Settings: "{}",

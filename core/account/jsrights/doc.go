@@ -11,6 +11,7 @@
 // therefore refuses to create the consumer, and finds none to show, delete, pull from or acknowledge to. That holds
 // on every way to it, through routes, gateways, leaf nodes and imports, and needs no help from the servers between.
 //
-// A mark only narrows a request, and all marks of a request apply. So a client gains nothing by writing one, as long as
-// permissions also judge the subject without it; see [Unmark].
+// Only servers write marks. A server that knows none would let a client's mark past its deny lists, and pass it on. So
+// a marked subject counts only if this server has marked it, or a server that announces the same rule. Each list of
+// subjects on its way also judges the subject without the mark; see [Unmark].
 package jsrights

@@ -6,7 +6,8 @@ import "strings"
 const InboxPrefix = "_INBOX."
 
 const (
-	// secretLength is that of the random token in the inboxes of the stock clients. Nobody can guess one.
+	// secretLength is that of the random token in the inboxes of the stock clients. Nobody can guess one. A longer
+	// token is more likely the name of a user, such as an nkey, in that user's inbox prefix.
 	secretLength = 22
 	// shortLength is that of both tokens of the inboxes on which nats.go awaits the results of asynchronous publishes.
 	// Its object store cannot write without them.
@@ -26,7 +27,7 @@ func IsOwnInbox(name string) bool {
 		switch {
 		case token == "*", token == ">":
 			return false
-		case len(token) >= secretLength && isAlphanumeric(token):
+		case len(token) == secretLength && isAlphanumeric(token):
 			return true
 		}
 	}
@@ -47,7 +48,16 @@ func IsShortInbox(name string) bool {
 }
 
 // IsReplyInbox reports whether a user with rights may have responses sent to a subject without any permission.
-func IsReplyInbox(name string) bool { return IsShortInbox(name) || IsOwnInbox(name) }
+func IsReplyInbox(name string) bool {
+	return isUsualInbox(name) || IsShortInbox(name) || IsOwnInbox(name)
+}
+
+// isUsualInbox is IsOwnInbox for the default prefix. It runs for each request, so it searches for no token.
+func isUsualInbox(name string) bool {
+	const end = len(InboxPrefix) + secretLength
+	return len(name) > end && name[end] == '.' && name[:len(InboxPrefix)] == InboxPrefix &&
+		isAlphanumeric(name[len(InboxPrefix):end])
+}
 
 func cutShortPrefix(name string) (rest string, found bool) {
 	rest, found = strings.CutPrefix(name, InboxPrefix)

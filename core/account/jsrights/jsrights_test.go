@@ -92,3 +92,34 @@ func TestRightsHoldOnlyInTheAccountsDomain(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheNameOfAConsumerCanBeMarked(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{
+		"$JS.far.API.CONSUMER.INFO.S.C/$own=x": "$JS.far.API.CONSUMER.INFO.S.C",
+		"$JS.API.CONSUMER.CREATE.S./$keep":     "$JS.API.CONSUMER.CREATE.S",
+		"$JS.ACK.API.C/$own=x.1.1.1.1.1":       "$JS.ACK.API.C.1.1.1.1.1",
+		"$JS.API.CONSUMER.CREATE.S.C.a/$keep":  "",
+		"$JS.API.CONSUMER.INFO.S.C/$other":     "",
+		"$JS.hub.API.$KV.b.k/$keep":            "",
+		"orders.a/$keep":                       "",
+	} {
+		if plain, isMarked := jsrights.Unmark(name); isMarked != (want != "") || isMarked && plain != want {
+			t.Errorf("%s stands for %s, and is marked: %t", name, plain, isMarked)
+		}
+	}
+}
+
+func TestJudgingAGetOrAPutAllocatesNothing(t *testing.T) { //nolint:paralleltest // it counts all allocations
+	allocations := testing.AllocsPerRun(100, func() {
+		for _, name := range []string{"$JS.API.DIRECT.GET.KV_b.$KV.b.k", "$KV.b.k"} {
+			allowed, _ := held.Judge(name)
+			if !allowed || jsrights.IsMarked(name) || !jsrights.IsReplyInbox("_INBOX.abcdefghijklmnopqrst12.x") {
+				t.Fatalf("%s is refused", name)
+			}
+		}
+	})
+	if allocations > 0 {
+		t.Errorf("got %v allocations", allocations)
+	}
+}

@@ -71,21 +71,37 @@ func OwnersToken(consumer, owner string) string {
 	return consumer + ownerMark + strings.ReplaceAll(owner, ownerSeparator, ownerMark)
 }
 
-// Unmark returns the subject that a marked one stands for. It accepts any prefix, since an import may rename it.
+// IsMarked reports whether a subject is that of a request to a consumer, in any domain, and has marks.
+func IsMarked(name string) bool {
+	_, isMarked := findMarks(name)
+	return isMarked
+}
+
+// Unmark returns the subject that a marked one stands for.
 func Unmark(name string) (plain string, isMarked bool) {
-	if !strings.Contains(name, markPrefix) {
+	q, isMarked := findMarks(name)
+	if !isMarked {
 		return name, false
 	}
-	var tokens []string
-	for token := range strings.SplitSeq(name, ".") {
-		consumer, limits := CutLimits(token)
-		hasMarks := limits != Limits{}
-		isMarked = isMarked || hasMarks
-		if consumer != "" || !hasMarks {
-			tokens = append(tokens, consumer)
-		}
+	start := q.marksEnd - len(q.marks)
+	if q.consumer == "" {
+		start -= len(".")
 	}
-	return strings.Join(tokens, "."), isMarked
+	return name[:start] + name[q.marksEnd:], true
+}
+
+func findMarks(name string) (q request, found bool) {
+	rest, isOfJetStream := strings.CutPrefix(name, "$JS.")
+	if !isOfJetStream || !strings.Contains(rest, markPrefix) {
+		return q, false
+	}
+	q, found = parse(name, "")
+	if !found {
+		domain, _, _ := strings.Cut(rest, ".")
+		q, found = parse(name, prefixOf(domain))
+	}
+	_, limits := CutLimits(q.marks)
+	return q, found && limits != Limits{}
 }
 
 func cutMarks(token string) (name, marks string) {
@@ -96,5 +112,5 @@ func cutMarks(token string) (name, marks string) {
 }
 
 func hasMark(marks, mark string) bool {
-	return strings.HasSuffix(marks, mark) || strings.Contains(marks, mark+markPrefix)
+	return marks != "" && (strings.HasSuffix(marks, mark) || strings.Contains(marks, mark+markPrefix))
 }

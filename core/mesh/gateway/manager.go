@@ -185,7 +185,7 @@ func (m *Manager) infoLocked() *peerproto.Info {
 		Trellis: true, Replicates: o.JetStream, Domain: o.Domain, Limits: o.Limits.Announced(),
 		Extensions: peerproto.Extensions{
 			MarkedGets: true, Splits: true, Audiences: true, Delegated: true, Reroutes: true, UpdatesJetStream: true,
-			RetainField: true, ClientEvents: true,
+			RetainField: true, ClientEvents: true, RightMarks: true,
 		},
 	}
 }

@@ -289,6 +289,11 @@ func announcedLists(s auth.Subjects) *peerproto.Subjects {
 // MaySend implements [delivery.LeafGate].
 func (g *gate) MaySend(wire []byte, queue string) bool {
 	name := withoutGatewayPrefix(subject.View(wire))
+	plain, isMarked := jsrights.Unmark(name)
+	return g.letsOut(name, queue) && (!isMarked || g.letsOut(plain, queue))
+}
+
+func (g *gate) letsOut(name, queue string) bool {
 	return g.outbound.allows(name, queue) && g.userReceives.allows(name, queue) &&
 		(g.grantedSend.allows(name, "") || isServerReply(name)) && originalsPass(name, &g.copies.sending)
 }

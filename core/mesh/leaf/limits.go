@@ -10,7 +10,7 @@ import (
 // extensions are those of every leaf node connection of this server.
 var extensions = peerproto.Extensions{
 	GroupsOnly: true, MarkedGets: true, Splits: true, Limits: true, Holds: true, Pauses: true, Delegated: true,
-	Reroutes: true, PlainEntry: true, UpdatesPermissions: true, RetainField: true, ScreensMarks: true,
+	Reroutes: true, PlainEntry: true, UpdatesPermissions: true, RetainField: true, ScreensMarks: true, RightMarks: true,
 }
 
 // allowance returns how many bytes servers may add to a message of the maximum payload. It covers base64 in a response

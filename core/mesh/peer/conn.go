@@ -181,6 +181,7 @@ func (c *Conn) Establish(r Remote) {
 		Audiences: r.Extensions.Audiences && r.leaf == nil, Delegated: r.Extensions.Delegated,
 		Reroutes: r.Extensions.Reroutes, IsSystem: c.host.dispatcher.IsSystemName, Routes: r.Routes,
 		ClientEvents: r.Extensions.ClientEvents, ScreensMarks: r.Extensions.ScreensMarks,
+		RightMarks:    r.Extensions.RightMarks,
 		IsLastRelease: c.config.Kind == delivery.KindRouter && r.Extensions.RetainField && !r.Extensions.HoldsResults,
 	}
 	p.Replicates.Store(r.Replicates)

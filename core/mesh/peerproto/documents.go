@@ -95,6 +95,8 @@ type Extensions struct {
 	ClientEvents bool `json:"client_events,omitempty"`
 	// ScreensMarks is set by a leaf node that removes the mark of a transform's publication from its clients' messages.
 	ScreensMarks bool `json:"screens_marks,omitempty"`
+	// RightMarks is set by a server that lets only servers write the marks of package jsrights.
+	RightMarks bool `json:"right_marks,omitempty"`
 	// LargerPool is set by a route that spreads accounts by the larger of the two pool sizes, if its peer does too.
 	LargerPool bool `json:"larger_pool,omitempty"`
 	// ReplacesRoutes is set by a route that exchanges a [RouteChange].

@@ -150,6 +150,7 @@ func (r *Router) infoLocked() *peerproto.Info {
 	info.Extensions = peerproto.Extensions{
 		GroupsOnly: true, MarkedGets: true, Splits: true, Audiences: true, Delegated: true, Reroutes: true,
 		LargerPool: true, ReplacesRoutes: true, RetainField: true, ClientEvents: true, HoldsResults: true,
+		RightMarks: true,
 	}
 	info.Limits = s.Limits.Announced()
 	info.GatewayURL = r.gatewayURL

@@ -63,8 +63,10 @@ func (d *door) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verd
 	return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{
 		User: attempt.User, Key: attempt.User, Account: d.account,
 		Permissions: &auth.Permissions{
-			Publish:   auth.Subjects{Allow: []string{"door.>"}},
-			Subscribe: auth.Subjects{Allow: []string{"door.>", "_INBOX." + auth.SubjectToken(attempt.User) + ".>"}},
+			Publish: auth.Subjects{Allow: []string{"door.>"}},
+			Subscribe: auth.Subjects{
+				Allow: []string{"door.>", "_INBOX.user-" + auth.SubjectToken(attempt.User) + ".>"},
+			},
 		},
 	}}, nil
 }

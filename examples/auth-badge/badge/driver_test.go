@@ -37,7 +37,7 @@ func TestConformance(t *testing.T) {
 					User: "carol", Key: "carol", Account: "BADGE",
 					Permissions: &auth.Permissions{
 						Publish:   auth.Subjects{Allow: []string{"door.>"}},
-						Subscribe: auth.Subjects{Allow: []string{"door.>", "_INBOX.carol.>"}},
+						Subscribe: auth.Subjects{Allow: []string{"door.>", "_INBOX.user-carol.>"}},
 					},
 				},
 			},

@@ -171,7 +171,7 @@ func (c *Consumer) propagateLocked() {
 		c.saveWithChangesLocked()
 	}
 	for _, seq := range acks.Acked {
-		s.consumers.releaseLocked(seq)
+		c.releaseLocked(seq)
 	}
 	for _, seq := range acks.NewlyExhausted {
 		if d, ok := acks.Get(seq); ok {

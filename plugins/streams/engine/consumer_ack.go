@@ -226,7 +226,7 @@ func (c *Consumer) Release(p *Page) {
 	}
 	for _, seq := range seqs {
 		if seq < c.acks.Next() { // it was not returned
-			s.consumers.releaseLocked(seq)
+			c.releaseLocked(seq)
 		}
 	}
 }

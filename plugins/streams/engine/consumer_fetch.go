@@ -366,7 +366,7 @@ func (f *fetch) deliverStoredLocked(r *storage.Record, redelivery bool) {
 	if f.page.Tentative {
 		c.tentative, f.page.held = append(c.tentative, r.Seq), true
 	} else {
-		s.consumers.releaseLocked(r.Seq)
+		c.releaseLocked(r.Seq)
 	}
 }
 

@@ -311,7 +311,7 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 	c.exhaustOverLimitLocked(c.acks.NumQueued())
 	if refilter {
 		c.refilterLocked()
-		cs.sweepLocked(lowest, oldPatterns...)
+		c.sweepLocked(lowest, oldPatterns...)
 		s.writer.flushLaterLocked() // saving a volatile consumer submits nothing
 	} else if settings.Ack != AckNone {
 		c.skipPassedLocked() // as in Halt: after a pause, no search would pass those messages again
@@ -398,7 +398,7 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 		s.consumers.log.saveLocked(s.writer.batchLocked(), c)
 	}
 	c.invalidateLocked()
-	s.consumers.sweepLocked(lowest, c.heldPatternsLocked()...)
+	c.sweepLocked(lowest, c.heldPatternsLocked()...)
 	c.propagateLocked()
 	c.cursor.notifyLocked()
 	if err := s.writer.commitAndUnlock(ctx); err != nil {
@@ -436,7 +436,7 @@ func (c *Consumer) Delete(ctx context.Context) error {
 	}
 	lowest, patterns := c.lowestHeldLocked(), c.heldPatternsLocked()
 	c.closeLocked()
-	s.consumers.sweepLocked(lowest, patterns...)
+	c.sweepLocked(lowest, patterns...)
 	if !c.settings.Volatile {
 		s.writer.batchLocked().addOps(storeio.DeleteDocument(s.id.ConsumerKey(c.name)))
 	}

@@ -11,6 +11,8 @@ type routeTable struct {
 	unfiltered route  // kept outside the tree, so that a stream without filters never looks at subjects
 	filtered   any    // see filteredOf
 	steps      uint64 // consumers visited so far; tests use it to measure work
+
+	passive map[*Consumer]struct{} // the members with ConsumerSettings.Passive
 }
 
 // route holds the consumers of one pattern.
@@ -113,6 +115,12 @@ func (t *routeTable) add(c *Consumer) {
 		c.routing.memberships[i] = membership{consumer: c, route: r}
 	}
 	c.routing.enlist(roleMember)
+	if c.settings.Passive {
+		if t.passive == nil {
+			t.passive = make(map[*Consumer]struct{})
+		}
+		t.passive[c] = struct{}{}
+	}
 }
 
 // remove takes a consumer out of all lists, and deletes the routes that become empty.
@@ -127,6 +135,7 @@ func (t *routeTable) remove(c *Consumer) {
 		}
 	}
 	c.routing = routing{}
+	delete(t.passive, c)
 }
 
 // each calls yield for the routes that match a subject of the index, and reports whether it came to the end.

@@ -372,7 +372,7 @@ func (f *selectiveFetch) passLocked(handled []uint64) {
 	}
 	c.acks.CountSkipped(f.skipped)
 	for _, seq := range f.passed {
-		c.stream.consumers.releaseLocked(seq)
+		c.releaseLocked(seq)
 	}
 }
 

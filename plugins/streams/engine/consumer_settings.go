@@ -32,6 +32,8 @@ type ConsumerSettings struct {
 	Ordered bool `json:",omitempty"`
 	// Selective says that nothing is delivered until [Consumer.SetSelector] has been called.
 	Selective bool `json:",omitempty"`
+	// Passive says that the consumer retains no message of an interest stream. It gets those that others retain.
+	Passive bool `json:",omitempty"`
 	// KeptUntil is stored for the frontend, which does not delete the consumer as inactive before. Internal use.
 	KeptUntil time.Time `json:",omitzero"`
 	// FormerFilters is stored for a frontend that forwards its unacknowledged messages, and needs the filters that have
@@ -90,7 +92,7 @@ func (c *ConsumerSettings) equal(o *ConsumerSettings) bool {
 		slices.Equal(c.Backoff, o.Backoff) && c.MaxDeliver == o.MaxDeliver && c.MaxPending == o.MaxPending &&
 		c.Paused.Equal(o.Paused) && c.Volatile == o.Volatile && c.Hidden == o.Hidden &&
 		c.DeadLetters == o.DeadLetters && c.Ordered == o.Ordered && c.Selective == o.Selective &&
-		c.KeptUntil.Equal(o.KeptUntil) && slices.Equal(c.FormerFilters, o.FormerFilters)
+		c.Passive == o.Passive && c.KeptUntil.Equal(o.KeptUntil) && slices.Equal(c.FormerFilters, o.FormerFilters)
 }
 
 // patterns returns the filters, or only ">" if they exclude nothing.

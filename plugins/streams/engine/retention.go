@@ -45,7 +45,7 @@ func (cs *consumerSet) heldByRefilteredLocked(seq uint64) bool {
 		return false
 	}
 	for c := range cs.refiltered {
-		if d, ok := c.acks.Get(seq); ok && c.isBeingCopiedLocked(d) {
+		if d, ok := c.acks.Get(seq); ok && c.isBeingCopiedLocked(d) && !c.settings.Passive {
 			return true
 		}
 	}
@@ -54,6 +54,9 @@ func (cs *consumerSet) heldByRefilteredLocked(seq uint64) bool {
 
 // holdsLocked reports whether the consumer still needs a message that its filter matches.
 func (c *Consumer) holdsLocked(m index.Message) bool {
+	if c.settings.Passive {
+		return false
+	}
 	if m.Seq >= c.acks.Next() {
 		return !c.acks.Excludes(m.Seq)
 	}
@@ -88,8 +91,23 @@ func (cs *consumerSet) heldLocked(m index.Message) bool {
 
 // interestedLocked reports whether any consumer would hold a message that is about to be stored.
 func (cs *consumerSet) interestedLocked(subject []byte, seq uint64) bool {
-	wants := func(c *Consumer) bool { return c.acks.Next() <= seq }
+	wants := func(c *Consumer) bool { return c.acks.Next() <= seq && !c.settings.Passive }
 	return !cs.routes.eachByName(subject, func(r *route) bool { return cs.routes.find(r, wants) == nil })
+}
+
+// releaseLocked ends the consumer's hold on a message. A passive consumer has none, and must not remove a rescued
+// message that waits for its consumer.
+func (c *Consumer) releaseLocked(seq uint64) {
+	if !c.settings.Passive {
+		c.stream.consumers.releaseLocked(seq)
+	}
+}
+
+// sweepLocked is releaseLocked for the messages from a sequence on that match some patterns.
+func (c *Consumer) sweepLocked(from uint64, patterns ...string) {
+	if !c.settings.Passive {
+		c.stream.consumers.sweepLocked(from, patterns...)
+	}
 }
 
 // releaseLocked removes a message that a consumer has finished with, unless another consumer holds it.
@@ -100,6 +118,9 @@ func (cs *consumerSet) releaseLocked(seq uint64) {
 		return
 	}
 	cs.dropRefilteredLocked(m)
+	if len(cs.routes.passive) > 0 { // only those can still have the message before them, or unacknowledged
+		cs.beforeRemovalLocked(seq, false)
+	}
 	s.removeMessage(seq)
 	s.writer.batchLocked().removeMessage(seq)
 	s.writer.flushLaterLocked()
@@ -150,6 +171,9 @@ func (cs *consumerSet) heldFromLocked(pattern string, enough uint64) uint64 {
 	from := cs.stream.state.Last + 1
 	cs.routes.eachCovering(pattern, func(r *route) bool {
 		holder := cs.routes.find(r, func(c *Consumer) bool {
+			if c.settings.Passive {
+				return false
+			}
 			from = min(from, max(c.acks.Next(), c.acks.SelectedTo()+1))
 			return from <= enough
 		})

@@ -42,7 +42,7 @@ func TestLDAPGroupsGiveAccountAndPermissions(t *testing.T) {
 	alice := wire.Ready(t, s.Addr(), directoryLogin("alice", "alice-password"))
 	s.WaitFor(`"OPS/user:alice"`)
 	bob := wire.Ready(t, s.Addr(), directoryLogin("BOB", "bob-password"))
-	bob.Send("SUB _INBOX.bob.1 1\r\nPUB orders.sales.new 0\r\n\r\n")
+	bob.Send("SUB _INBOX.user-bob.1 1\r\nPUB orders.sales.new 0\r\n\r\n")
 	bob.Sync()
 	bob.Send("PUB orders.r.d.new 0\r\n\r\n")
 	bob.ExpectErr(`Permissions Violation for Publish to "orders.r.d.new"`)

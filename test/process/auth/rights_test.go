@@ -317,12 +317,11 @@ func TestReaderChangesNothingForOthers(t *testing.T) {
 	admin, reader, peer := as("admin"), as("reader"), as("peer")
 	checkReaderIsHarmless(admin, reader)
 
-	const lasting = `"inactive_threshold": 3600000000000`
-	reader.create("ORDERS", "push", lasting, "")
+	reader.create("ORDERS", "push", anHour, "")
 	same(t, "on another connection", as("reader").call("CONSUMER.INFO.ORDERS.push", ""), "")
-	owner := got(admin.js.Consumer(t.Context(), "ORDERS", "push"))(t).CachedInfo().Config.Metadata["trellis.reader"]
-	same(t, "with its owner's mark", peer.call("CONSUMER.DELETE.ORDERS.push/$own="+owner, ""), "consumer not found")
-	peer.create("ORDERS", "planted", lasting+fmt.Sprintf(`, "metadata": {"trellis.reader": %q}`, owner), "")
+	owner := got(reader.js.Consumer(t.Context(), "ORDERS", "push"))(t).CachedInfo().Config.Metadata["trellis.reader"]
+	same(t, "with its owner's mark", peer.maySend("$JS.API.CONSUMER.DELETE.ORDERS.push/$own="+owner, ""), false)
+	peer.create("ORDERS", "planted", anHour+fmt.Sprintf(`, "metadata": {"trellis.reader": %q}`, owner), "")
 	same(t, "with a forged owner", reader.call("CONSUMER.INFO.ORDERS.planted", ""), "consumer not found")
 
 	as("worker").create("ORDERS", "push", `"durable_name": "push"`, "")
@@ -383,6 +382,7 @@ func TestRightsWriteToNoOtherSubjectAndReadNoOtherInbox(t *testing.T) {
 		"_INBOX." + secret: true, "_INBOX." + secret + ".>": true, "_INBOX.ann." + secret + ".*": true,
 		"_INBOX.>": false, "_INBOX.*": false, "_INBOX.*." + secret: false, "_INBOX." + secret[1:] + ".*": false,
 		"_INBOX." + secret[1:] + "-": false, "_INBOXES." + secret: false, ">": false, "_INBOX.worker.>": false,
+		"_INBOX." + secret + "OfAUser.>": false, "_INBOX.user-" + secret + ".>": false,
 	} {
 		same(t, "a subscription to "+filter, ann.maySubscribe(filter), allowed)
 	}
@@ -391,16 +391,6 @@ func TestRightsWriteToNoOtherSubjectAndReadNoOtherInbox(t *testing.T) {
 	natsgo.Publish(t, admin.Conn, "_INBOX.worker."+secret, "for a client with that prefix")
 	natsgo.Publish(t, admin.Conn, "_INBOX.worker.abc123", "of an asynchronous publish")
 	natsgo.Expect(t, short, "_INBOX.worker.abc123", "of an asynchronous publish")
-}
-
-func TestMarkDoesNotGetAroundADenyList(t *testing.T) {
-	t.Parallel()
-	_, as := startFilled(t, `{user: ann, password: p, permissions {
-		publish { deny: ["$JS.API.CONSUMER.CREATE.ORDERS.theirs", "$JS.API.CONSUMER.CREATE.JOBS"] } }}`)
-	ann := as("ann")
-	for _, name := range []string{"ORDERS.theirs/$named", "ORDERS.theirs/$keep/$own=x", "JOBS./$keep"} {
-		same(t, name, ann.maySend("$JS.API.CONSUMER.CREATE."+name, ""), false)
-	}
 }
 
 func TestLogNamesTheRightThatARequestNeeds(t *testing.T) {
@@ -478,6 +468,7 @@ func TestMalformedRightsAreRefused(t *testing.T) {
 		`streams { "a.b": read }`:                      "a dot",
 		`kv { "{{claim(x)}}": read }`:                  "unknown placeholder",
 		`kv { a: read } }, permissions { subscribe: a`: "publish.allow there is lost",
+		`kv { a: read }, kv { b: read }`:               `the right to "a" in`,
 		`kv: [prices]`:                                 "must give each name a right",
 		`objects { files: [read, write] }`:             "must have one right",
 	} {

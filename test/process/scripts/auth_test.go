@@ -37,7 +37,7 @@ func checkDoor(t *testing.T, s *server.Server, adminPassword string) {
 	})
 	defer ann.Close()
 	c := wire.Ready(t, s.Addr(), `"auth_token":"key-of-ann"`)
-	c.Send("SUB _INBOX.ann%2Elee.> 1\r\n", wire.Pub("users.ann%2Elee.a", ""))
+	c.Send("SUB _INBOX.user-ann%2Elee.> 1\r\n", wire.Pub("users.ann%2Elee.a", ""))
 	c.Send("SUB _INBOX.> 2\r\n", wire.Pub("users.ann.lee.a", ""))
 	c.ExpectErr(`Permissions Violation for Subscription to "_INBOX.>"`)
 	c.ExpectErr(`Permissions Violation for Publish to "users.ann.lee.a"`)

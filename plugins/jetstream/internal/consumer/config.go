@@ -61,7 +61,7 @@ func isOrdered(c *api.ConsumerConfig) bool {
 func storedSettings(c *api.ConsumerConfig) engine.ConsumerSettings {
 	settings := engine.ConsumerSettings{
 		Start: startPolicies[c.DeliverPolicy], StartSeq: c.StartSequence, StartTime: c.Start(), Filters: c.Filters(),
-		Paused: c.PauseUntil, Hidden: c.Direct,
+		Paused: c.PauseUntil, Hidden: c.Direct, Passive: c.Metadata[metakey.Reader] != "",
 	}
 	switch c.AckPolicy {
 	case api.AckNone:

@@ -77,13 +77,13 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 
 	// An answer without a commit may rest on outdated state, so change then confirms that this server still leads.
 	var result Created
-	err = s.change(ctx, name, func() (committed bool, err error) {
+	apply := func() (committed bool, err error) {
 		if err := s.checkLimits(name, &config, r.by.Limits); err != nil {
 			return false, err
 		}
 		// This needs the lock, because a denied destination is allowed if the existing consumer already sends the same
 		// messages there.
-		if err := s.checkRights(name, &config, denied); err != nil {
+		if err := s.checkRights(name, r.by.Limits.Owner, &config, denied); err != nil {
 			return false, err
 		}
 		if err := s.settleOwner(ctx, name, &config, r); err != nil {
@@ -100,7 +100,15 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 			result, committed, err = existing.answerUpdate(ctx, &config, admitted, r.Action)
 			return committed, err
 		}
-	})
+	}
+	err = s.change(ctx, name, apply)
+	for errors.Is(err, api.ErrMaximumConsumersLimit) && ctx.Err() == nil {
+		hasDeleted := s.makeRoom(ctx, &config, r.by.Limits)
+		if !hasDeleted {
+			break
+		}
+		err = s.change(ctx, name, apply)
+	}
 	return result, err
 }
 

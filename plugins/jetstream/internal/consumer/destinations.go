@@ -53,9 +53,9 @@ func (s *Set) deliversIntoStream(config *api.ConsumerConfig) bool {
 
 // checkRights refuses a configuration with a denied destination, unless the consumer sends the same there already. The
 // caller has locked the name.
-func (s *Set) checkRights(name string, config *api.ConsumerConfig, denied []destination) error {
+func (s *Set) checkRights(name, owner string, config *api.ConsumerConfig, denied []destination) error {
 	for _, d := range denied {
-		existing, err := s.Get(name)
+		existing, err := s.GetOwned(name, owner)
 		if err != nil || !existing.publishesTheSame(config, d.key) {
 			return api.ErrConsumerCreate.With(fmt.Sprintf("the requester may not publish on %.256q, the consumer's "+
 				"%s: it needs the permission, and from another account a service import", d.pattern, d.key))

@@ -43,7 +43,7 @@ func (s *Set) createForSource(ctx context.Context, r *createRequest) (Created, e
 		return created, err
 	}
 	makeDurable(c)
-	existing, err := s.Get(c.Name)
+	existing, err := s.GetOwned(c.Name, "")
 	if err != nil {
 		created, err := s.createOrUpdate(ctx, r)
 		if err == nil {

@@ -21,9 +21,7 @@ func (s *Set) Patterns() []string { return append(s.ackPatterns(), wire.PullPref
 // PullSubjects returns the subjects on which the consumers take pull requests.
 func (s *Set) PullSubjects() (subjects []string) {
 	for _, c := range s.All() {
-		for _, path := range c.paths() {
-			subjects = append(subjects, pullSubjectAt(path))
-		}
+		subjects = append(subjects, c.pullSubject())
 	}
 	return subjects
 }

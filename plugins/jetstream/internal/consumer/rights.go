@@ -1,12 +1,14 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/core/account/jsrights"
 	"github.com/trellismq/trellis/internal/base/metakey"
@@ -17,13 +19,20 @@ import (
 // This file checks what the subject of a request cannot say about its user's rights; see jsrights.Limits. A consumer
 // gets an owner if a user with the right read creates it, and keeps that owner for life.
 
-// GetOwned is Get for a request that is limited to the consumers of an owner, unless that is "".
+// maxReadersThreshold bounds the inactive threshold of a reader's consumer. The stock clients stay within it.
+const maxReadersThreshold = time.Hour
+
+// GetOwned is Get for a requester. A reader finds only its own consumers. Any other user has the owner "", and finds
+// only those of no reader.
 func (s *Set) GetOwned(name, owner string) (*Consumer, error) {
 	c, err := s.Get(name)
-	if owner != "" && (err != nil || c.owner != owner) {
+	switch {
+	case err != nil && owner == "":
+		return nil, err
+	case err != nil, c.owner != owner:
 		return nil, api.ErrConsumerNotFound
 	}
-	return c, err
+	return c, nil
 }
 
 // DeleteOwned is Delete for a request that is limited to the consumers of an owner.
@@ -56,6 +65,8 @@ func (s *Set) checkKind(config *api.ConsumerConfig, l jsrights.Limits) error {
 		return s.refusal("the consumer is durable", config.Durable)
 	case isReader && s.stream.Config().Retention == api.WorkQueueRetention:
 		return s.refusal("the stream is a work queue", "")
+	case isReader && config.InactiveThreshold > maxReadersThreshold:
+		return s.refusal("the consumer's inactive_threshold is above one hour", "")
 	case l.Named && config.Durable == "":
 		return s.refusal("the consumer has no durable_name", "")
 	}
@@ -70,7 +81,7 @@ func (s *Set) checkLimits(name string, config *api.ConsumerConfig, l jsrights.Li
 		return nil
 	case l.Owner != "" && existing.owner != l.Owner:
 		return s.refusal(fmt.Sprintf("another user has a consumer named %.256q", name), "")
-	case !l.Named, existing.yieldsTo(config):
+	case !l.Named, existing.yieldsTo(l):
 		return nil
 	}
 	if setting := confiningChange(existing.Config(), config); setting != "" {
@@ -99,9 +110,26 @@ func confiningChange(old, next *api.ConsumerConfig) string {
 	return ""
 }
 
-// yieldsTo reports whether a requested consumer replaces this one. A reader must not keep a worker from its name.
-func (c *Consumer) yieldsTo(config *api.ConsumerConfig) bool {
-	return c.owner != "" && config.Durable != ""
+// yieldsTo reports whether this consumer gives up its name or its place for a request with these limits.
+func (c *Consumer) yieldsTo(l jsrights.Limits) bool { return c.owner != "" && l.Owner == "" }
+
+// makeRoom deletes a consumer that yields to a request which max_consumers has refused, and reports whether there was
+// one. It takes the one that has been idle for longest. The caller has locked no name.
+func (s *Set) makeRoom(ctx context.Context, config *api.ConsumerConfig, l jsrights.Limits) bool {
+	tier, _ := s.stream.ConsumerTier(config.Replicas)
+	needsTier := s.tierIsFull(config, nil)
+	candidates := slices.DeleteFunc(s.Visible(), func(c *Consumer) bool {
+		itsTier, _ := s.stream.ConsumerTier(c.Config().Replicas)
+		return !c.yieldsTo(l) || needsTier && itsTier != tier
+	})
+	if len(candidates) == 0 {
+		return false
+	}
+	idlest := slices.MinFunc(candidates, func(a, b *Consumer) int {
+		return cmp.Compare(a.activeAt.Load(), b.activeAt.Load())
+	})
+	err := s.DeleteOwned(ctx, idlest.name, idlest.owner)
+	return err == nil || errors.Is(err, api.ErrConsumerNotFound)
 }
 
 // settleOwner sets the owner in a requested configuration, and deletes a consumer that yields to it. What the request
@@ -113,8 +141,7 @@ func (s *Set) settleOwner(ctx context.Context, name string, config *api.Consumer
 	case errors.Is(err, api.ErrConsumerNotFound):
 	case err != nil: // findTarget reports it
 		return nil
-	case !existing.yieldsTo(config):
-		owner = existing.owner
+	case !existing.yieldsTo(r.by.Limits): // it has the same owner, or none
 	case r.Action == api.UpdateOnly:
 		return api.ErrConsumerDoesNotExist
 	default:
@@ -127,6 +154,7 @@ func (s *Set) settleOwner(ctx context.Context, name string, config *api.Consumer
 		metadata := map[string]string{metakey.Reader: owner}
 		maps.Copy(metadata, config.Metadata)
 		config.Metadata = metadata
+		config.InactiveThreshold = min(config.InactiveThreshold, maxReadersThreshold) // the stream's default
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package consumer
 import (
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/trellismq/trellis/core/account/jsrights"
@@ -20,12 +19,14 @@ type subscription struct {
 	subject string
 }
 
-func (c *Consumer) pullSubject() string { return pullSubjectAt(c.shortPath) }
+// pullSubject has the mark of the consumer's owner, if any. No other user can pull from a reader's consumer.
+func (c *Consumer) pullSubject() string {
+	return wire.PullPrefix + c.env.Name + "." + jsrights.OwnersToken(c.name, c.owner)
+}
 
-func pullSubjectAt(path string) string { return wire.PullPrefix + strings.TrimSuffix(path, ".") }
-
-// paths returns each shortPath by which pull requests and acknowledgements name the consumer.
-func (c *Consumer) paths() []string {
+// ackPaths returns each shortPath by which acknowledgements name the consumer. Those of a reader have no mark if its
+// publish list allows them.
+func (c *Consumer) ackPaths() []string {
 	if c.owner == "" {
 		return []string{c.shortPath}
 	}
@@ -33,10 +34,10 @@ func (c *Consumer) paths() []string {
 }
 
 func (c *Consumer) subscriptions() (all []subscription) {
-	for _, path := range c.paths() {
-		if !c.hidden {
-			all = append(all, subscription{tagPull, pullSubjectAt(path)})
-		}
+	if !c.hidden {
+		all = append(all, subscription{tagPull, c.pullSubject()})
+	}
+	for _, path := range c.ackPaths() {
 		if c.takesAcks() {
 			all = append(all,
 				subscription{tagAck, wire.AckPrefix + path + shortAckTokens},

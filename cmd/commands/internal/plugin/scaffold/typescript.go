@@ -37,7 +37,7 @@ const doorCases = `{
       "name": "known", "attempt": { "token": "key-of-ann" }, "outcome": "accept",
       "identity": {
         "user": "ann", "key": "ann", "renamed": true, "account": "APP",
-        "permissions": { "publish": { "allow": ["users.ann.>"] }, "subscribe": { "allow": ["_INBOX.ann.>"] } }
+        "permissions": { "publish": { "allow": ["users.ann.>"] }, "subscribe": { "allow": ["_INBOX.user-ann.>"] } }
       }
     },
     { "name": "blocked", "attempt": { "token": "key-of-bob" }, "outcome": "reject" },
