@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -47,7 +48,7 @@ func decodeResponse(m *nats.Msg, to any) error {
 	status := statusByErrCode[e.Code]
 	switch {
 	case status != 0:
-	case api.IsRejection(e.Description):
+	case api.IsRejection(e.Description), strings.HasPrefix(e.Description, "permissions violation"):
 		status = http.StatusForbidden
 	case e.Status == http.StatusBadRequest, e.Status == http.StatusForbidden, e.Status == http.StatusNotFound,
 		e.Status == http.StatusConflict, e.Status == http.StatusTooManyRequests,

@@ -133,6 +133,9 @@ func (r *request) consumerInfo(response *api.ConsumerResponse) error {
 	if err != nil {
 		return err
 	}
+	if !c.HasOwner(r.limits.Owner) { // a client that finds its name would share the messages with a reader
+		return api.ErrConsumerNotFound
+	}
 	r.reportMissed(c)
 	info, err := c.CheckedInfo()
 	if err != nil {

@@ -287,11 +287,14 @@ func (r *request) stream() (*stream, error) {
 	return r.target, nil
 }
 
-// consumer returns the consumer that the subject names.
+// consumer returns the consumer that the subject names. A reader gets only its own.
 func (r *request) consumer() (*consumer.Consumer, error) {
 	s, err := r.stream()
 	if err != nil {
 		return nil, err
+	}
+	if r.limits.Owner == "" {
+		return s.consumers.Get(r.arg(1))
 	}
 	return s.consumers.GetOwned(r.arg(1), r.limits.Owner)
 }

@@ -8,11 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/test/kit/poll"
-	"github.com/trellismq/trellis/test/kit/server"
 )
 
 const anHour = `"inactive_threshold": 3600000000000`
@@ -24,8 +22,6 @@ func TestOthersDoNotFindAReadersConsumerAndReplaceIt(t *testing.T) {
 	reader.create("ORDERS", "push", anHour, "")
 	for _, other := range []*holder{admin, worker} {
 		same(t, "its info", other.call("CONSUMER.INFO.ORDERS.push", ""), "consumer not found")
-		_, err := other.Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.push", nil, server.Patience)
-		same(t, "a pull request finds no responders", errors.Is(err, nats.ErrNoResponders), true)
 	}
 	same(t, "the list", <-admin.legacy.ConsumerNames("ORDERS"), "push")
 	_, err := admin.js.UpdateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: "push"})
@@ -36,6 +32,35 @@ func TestOthersDoNotFindAReadersConsumerAndReplaceIt(t *testing.T) {
 	admin.create("ORDERS", "push", anHour, "")
 	same(t, "a name that another has taken", reader.call("CONSUMER.DELETE.ORDERS.push", ""), "consumer not found")
 	same(t, "for that user", admin.call("CONSUMER.INFO.ORDERS.push", ""), "")
+}
+
+func TestAdministratorPausesAndUpdatesAListedConsumerOfAReader(t *testing.T) {
+	t.Parallel()
+	_, as := startFilled(t, "")
+	admin, reader, ctx := as("admin"), as("reader"), t.Context()
+	reader.create("ORDERS", "own", anHour, "")
+	orders := got(admin.js.Stream(ctx, "ORDERS"))(t)
+	config := (<-orders.ListConsumers(ctx).Info()).Config
+	config.InactiveThreshold = 2 * time.Hour
+	got(orders.UpdateConsumer(ctx, config))(t)
+	got(orders.PauseConsumer(ctx, "own", time.Now().Add(time.Hour)))(t)
+	info := got(reader.js.Consumer(ctx, "ORDERS", "own"))(t).CachedInfo()
+	same(t, "the threshold that the reader sees", info.Config.InactiveThreshold, 2*time.Hour)
+	same(t, "paused", info.Paused, true)
+}
+
+func TestReadersConsumerGoesOnWhenItsUserGetsAWiderRight(t *testing.T) {
+	t.Parallel()
+	config := jetStreamIn(t, "") + `authorization { users: [{user: admin, password: p},
+		{user: ann, password: p, permissions { streams { EVENTS: %s } }}] }`
+	s := start(t, fmt.Sprintf(config, "read"))
+	admin, ann, ctx := holderAt(t, s, "admin", ""), holderAt(t, s, "ann", ""), t.Context()
+	got(admin.js.CreateStream(ctx, jetstream.StreamConfig{Name: "EVENTS", Subjects: []string{"events"}}))(t)
+	ann.create("EVENTS", "own", anHour, "")
+	own := got(ann.js.Consumer(ctx, "EVENTS", "own"))(t)
+	s.Reload(fmt.Sprintf(config, "consume"))
+	got(admin.js.Publish(ctx, "events", nil))(t)
+	succeeds(t, got(own.Next())(t).DoubleAck(ctx))
 }
 
 func TestDeclarationReplacesAReadersConsumer(t *testing.T) {

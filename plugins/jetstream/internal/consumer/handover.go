@@ -21,7 +21,7 @@ func (s *Set) Patterns() []string { return append(s.ackPatterns(), wire.PullPref
 // PullSubjects returns the subjects on which the consumers take pull requests.
 func (s *Set) PullSubjects() (subjects []string) {
 	for _, c := range s.All() {
-		subjects = append(subjects, c.pullSubject())
+		subjects = append(subjects, c.pullSubjects()...)
 	}
 	return subjects
 }

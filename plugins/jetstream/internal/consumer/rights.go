@@ -35,6 +35,9 @@ func (s *Set) GetOwned(name, owner string) (*Consumer, error) {
 	return c, nil
 }
 
+// HasOwner reports whether the consumer belongs to a reader, or for "" whether it belongs to none.
+func (c *Consumer) HasOwner(owner string) bool { return c.owner == owner }
+
 // DeleteOwned is Delete for a request that is limited to the consumers of an owner.
 func (s *Set) DeleteOwned(ctx context.Context, name, owner string) error {
 	return s.change(ctx, name, func() (bool, error) {
@@ -132,8 +135,8 @@ func (s *Set) makeRoom(ctx context.Context, config *api.ConsumerConfig, l jsrigh
 	return err == nil || errors.Is(err, api.ErrConsumerNotFound)
 }
 
-// settleOwner sets the owner in a requested configuration, and deletes a consumer that yields to it. What the request
-// has there never counts, since clients send back what they have read. The caller has locked the name.
+// settleOwner sets the owner in a requested configuration, and deletes a consumer that yields to it. A request cannot
+// choose the owner. The caller has locked the name.
 func (s *Set) settleOwner(ctx context.Context, name string, config *api.ConsumerConfig, r *createRequest) error {
 	owner := r.by.Limits.Owner
 	existing, err := s.Get(name)
@@ -142,6 +145,8 @@ func (s *Set) settleOwner(ctx context.Context, name string, config *api.Consumer
 	case err != nil: // findTarget reports it
 		return nil
 	case !existing.yieldsTo(r.by.Limits): // it has the same owner, or none
+	case r.Action == api.UpdateOnly && !r.by.Limits.Named && config.Metadata[metakey.Reader] == existing.owner:
+		return nil // it is meant for the reader's consumer, which a tool such as migrate has found in a list
 	case r.Action == api.UpdateOnly:
 		return api.ErrConsumerDoesNotExist
 	default:

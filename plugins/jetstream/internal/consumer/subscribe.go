@@ -19,9 +19,14 @@ type subscription struct {
 	subject string
 }
 
-// pullSubject has the mark of the consumer's owner, if any. No other user can pull from a reader's consumer.
+// pullSubject has the mark of the consumer's owner, if any.
 func (c *Consumer) pullSubject() string {
 	return wire.PullPrefix + c.env.Name + "." + jsrights.OwnersToken(c.name, c.owner)
+}
+
+// pullSubjects also has the subject without a mark, which a reader uses if other permissions allow that.
+func (c *Consumer) pullSubjects() []string {
+	return slices.Compact([]string{c.pullSubject(), wire.PullPrefix + c.env.Name + "." + c.name})
 }
 
 // ackPaths returns each shortPath by which acknowledgements name the consumer. Those of a reader have no mark if its
@@ -35,7 +40,9 @@ func (c *Consumer) ackPaths() []string {
 
 func (c *Consumer) subscriptions() (all []subscription) {
 	if !c.hidden {
-		all = append(all, subscription{tagPull, c.pullSubject()})
+		for _, subject := range c.pullSubjects() {
+			all = append(all, subscription{tagPull, subject})
+		}
 	}
 	for _, path := range c.ackPaths() {
 		if c.takesAcks() {
