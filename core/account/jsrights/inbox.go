@@ -6,7 +6,7 @@ import "strings"
 const InboxPrefix = "_INBOX."
 
 const (
-	// secretLength is that of the random token in the inboxes of the stock clients. Nobody can guess one. A longer
+	// secretLength is that of the random token in the inboxes of the stock clients. It cannot be guessed. A longer
 	// token is more likely the name of a user, such as an nkey, in that user's inbox prefix.
 	secretLength = 22
 	// shortLength is that of both tokens of the inboxes on which nats.go awaits the results of asynchronous publishes.

@@ -103,7 +103,7 @@ func (q *request) extentAmong(rights []parsedRight) (greatest extent) {
 }
 
 // Patterns returns patterns that match all allowed subjects, and more. They are for the other side of a leaf node
-// connection, which sends only what it is told of.
+// connection, which sends only the subjects that this side announces.
 func (s *Set) Patterns() (patterns []string) {
 	if s == nil {
 		return nil
