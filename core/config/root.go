@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 
 	"github.com/trellismq/trellis/core/subject/mapping"
@@ -68,8 +69,10 @@ func adviseModules(top *option.Node) {
 func adviseDeclarations(top *option.Node) {
 	errs := top.Report().Errors
 	for i, e := range errs {
-		if e.Text == `unknown field "streams"` {
-			errs[i].Text += `; to create streams from the configuration, list them in "modules.declare"`
+		const unknown = `unknown field "streams"`
+		if e.Text == unknown || strings.HasPrefix(e.Text, unknown+"; it belongs in") { // that knows only of rights
+			errs[i].Text = unknown + `; to create streams from the configuration, list them in "modules.declare". ` +
+				`Rights to streams belong in a user's "permissions"`
 		}
 	}
 }

@@ -48,6 +48,9 @@ func filesIn(t *testing.T, dir string) (paths []string) {
 
 var counts = regexp.MustCompile(`\d+ logs?, \d+ records?|logs: \d+|\d+ messages`)
 
+// oldStream does not match within a server's ID.
+var oldStream = regexp.MustCompile(`\bOLD\b`)
+
 func TestCommandsUseTheServersDataOrRefuse(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	t.Parallel()
@@ -112,7 +115,7 @@ func compareFolders(t *testing.T, block string, absolute, running bool) {
 		case got.code != succeeds:
 		case want.code != succeeds,
 			!running && !slices.Equal(counts.FindAllString(got.stdout, -1), counts.FindAllString(want.stdout, -1)),
-			strings.Contains(got.stdout, "OLD") != strings.Contains(want.stdout, "OLD"):
+			oldStream.MatchString(got.stdout) != oldStream.MatchString(want.stdout):
 			t.Errorf("%s from elsewhere: %v\nin the server's folder: %v", line, got, want)
 		}
 	}
